@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use keyquake_judge::Verdict;
-use keyquake_runner::with_causes;
+use keyquake_runner::{RunError, RunErrorKind, with_causes};
 use keyquake_terminal as terminal;
 
 use crate::cli::defaults;
@@ -39,6 +39,14 @@ impl<E: Into<anyhow::Error>> From<E> for Failure {
 
 pub fn input(error: impl Into<anyhow::Error>) -> Failure {
     Failure::Input(error.into())
+}
+
+/// Classifies an invalid plan or build as an input error, and every other error as a failure of keyquake.
+pub fn run_failure(error: RunError) -> Failure {
+    match error.kind {
+        RunErrorKind::Plan => Failure::Input(error.cause),
+        _ => Failure::Suite(error.cause),
+    }
 }
 
 /// Prints the error, if there is one, and returns the exit code of the process.

@@ -155,14 +155,14 @@ impl Cluster {
     pub fn hold_at(&self, node: u16, pattern: StepPattern) -> Result<HeldStep, ClusterError> {
         let disks = self.own_disks(node)?;
         let (runtime, id) = (self.runtime.clone(), self.id(node).to_owned());
-        Ok(disks.hold_at(node, pattern, move || runtime.status(&id).pid())?)
+        Ok(disks.hold_at(node, pattern, move || runtime.liveness(&id).pid())?)
     }
 
     /// Injects a failure into a node's disk, or clears it with `None`.
     pub fn fail_disk(&self, node: u16, failure: Option<DiskFailure>) -> Result<(), ClusterError> {
         let disks = self.own_disks(node)?;
         let (runtime, id) = (self.runtime.clone(), self.id(node).to_owned());
-        Ok(disks.fail(node, failure, move || runtime.status(&id).pid())?)
+        Ok(disks.fail(node, failure, move || runtime.liveness(&id).pid())?)
     }
 
     /// Returns how many operations the injected disk failure has affected, or `None` if no failure is active.

@@ -210,16 +210,10 @@ fn undo_all(
         remove_group(&path, &contents.marker, &mut healed);
     }
     for dir in disks {
-        match disk::remove(&dir, &contents.marker) {
-            Ok(mounted) => healed.undone.extend(
-                mounted
-                    .iter()
-                    .map(|point| format!("mount {}", point.display())),
-            ),
-            Err(error) => {
-                let line = format!("disks in {}: {error}", dir.display());
-                healed.failed.push(line);
-            }
+        let run_dir = dir.parent().unwrap_or(&dir);
+        match disk::recover(run_dir, &contents.marker, &disk::OwnMounts) {
+            Ok(undone) => healed.undone.extend(undone),
+            Err(error) => healed.failed.push(error.to_string()),
         }
     }
     for line in contents.unknown {

@@ -18,6 +18,7 @@
 
 mod cgroup;
 mod cluster;
+pub mod descriptors;
 mod disk;
 mod heal;
 pub mod journal;
@@ -36,8 +37,10 @@ pub use cgroup::{CgroupError, Groups, NodeResources};
 pub use cluster::{Cluster, ClusterError, FrozenNode};
 pub use disk::{
     Disk, DiskError, DiskFailure, DiskFill, DiskKind, DiskStep, Disks, FailureKind, FileEvent,
-    FileSystem, HeldStep, Loss, Lost, NodeDirs, StepPattern, path_ends_with,
+    FileSystem, HeldStep, Loss, Lost, MountCall, Mounter, NodeDirs, OwnMounts, StepPattern,
+    SyncCalls, mounts_of_run, path_ends_with, recover_disks,
 };
+pub use forgetful_disk::DEVICE as FUSE_DEVICE;
 pub use heal::{HealReport, HealedRun, heal};
 pub use kms::{
     KMS_RECORD_FILE, Kms, KmsCounts, KmsErrorSlot, KmsFailure, KmsKey, KmsKind, KmsProbe,
@@ -48,7 +51,8 @@ pub use matrix::Matrix;
 pub use network::{
     Burst, Capabilities, Endpoint, EnterError, LinkFigures, LinkProbes, LinkRule, Links, Mac,
     Network, NetworkError, NetworkKind, NetworkMode, ProbeArrival, ProbeSocket, Prober, Wiring,
-    allow_own_networks, can_lose_power, enter_own_hub, enter_own_mounts, enter_own_network, probe,
+    allow_own_networks, can_lose_power, check_fuse, check_own_mounts, enter_own_hub,
+    enter_own_mounts, enter_own_network, probe, switch_device_for_clients,
 };
 pub use proc::{ThreadCensus, census_of_others, threads};
 pub use process_clock::{

@@ -7,22 +7,22 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use keyquake_cluster::journal::{Journal, Undo, UndoId};
-use keyquake_cluster::{Network, NetworkKind, Wiring, node_name};
+use keyquake_cluster::{DiskKind, Disks, Network, NetworkKind, Wiring, node_name};
 use tokio::sync::Mutex;
 use tokio::task::{JoinHandle, JoinSet};
 
-use crate::agent::{Agent, SOCKETS};
-use crate::engine::{ContainerSpec, Engine, Limits, NamespaceSource};
+use crate::agent::Agent;
+use crate::engine::{ContainerSpec, Engine, NamespaceSource};
 use crate::error::{DockerError, io};
 use crate::heal;
+use crate::helper::{Helper, Powers, TUN};
 use crate::image::{Images, OWN};
 use crate::labels::{PAUSE, RunLabels};
 use crate::links::ContainerLinks;
 use crate::runtime::{ContainerRuntime, NodeSandbox};
+use crate::sockets::{AGENTS, SOCKETS};
 use crate::suite::own_container;
 
-/// The subdirectory of the run directory that holds the agents' sockets.
-const AGENTS: &str = "agents";
 /// How long a new agent may take to respond.
 const AGENT_WITHIN: Duration = Duration::from_secs(20);
 const TRY_AGAIN: Duration = Duration::from_millis(10);
@@ -30,8 +30,6 @@ const TRY_AGAIN: Duration = Duration::from_millis(10);
 const NET_ADMIN: &str = "NET_ADMIN";
 /// The capability needed to change the clocks of other processes.
 const SYS_PTRACE: &str = "SYS_PTRACE";
-/// The device from which the packet switch gets its packets.
-const TUN: &str = "/dev/net/tun";
 
 #[derive(Clone, Debug)]
 pub struct RunSpec {
@@ -40,6 +38,9 @@ pub struct RunSpec {
     pub folder: PathBuf,
     pub nodes: u16,
     pub wiring: Wiring,
+    /// Whether the clients' packets must pass through the packet switch too.
+    pub impairs_clients: bool,
+    pub disks: DiskKind,
     /// The base address of the network. See [`Engine::free_subnet`].
     pub subnet: Ipv4Addr,
     /// The time that log timestamps are relative to.
@@ -60,6 +61,8 @@ pub struct Containers {
 pub struct ClusterParts {
     pub runtime: Arc<ContainerRuntime>,
     pub network: Arc<Network>,
+    /// The nodes' disks, which must be cleared before the containers.
+    pub disks: Option<Arc<Disks>>,
 }
 
 impl Containers {
@@ -78,8 +81,8 @@ impl Containers {
         }
     }
 
-    /// Creates the network and one pause container per node, and waits until all are connected. The undo entry is
-    /// written to disk first. After an error, call [`Containers::clear`].
+    /// Creates the network, the disks and one pause container per node, and waits until all are connected. The undo
+    /// entry is written to disk first. After an error, call [`Containers::clear`].
     pub async fn start(&self, images: Images, run: &RunSpec) -> Result<ClusterParts, DockerError> {
         let mut making = self.making.lock().await;
         let undo = Undo::Containers {
@@ -91,7 +94,7 @@ impl Containers {
         let (sockets, run) = (self.sockets.clone(), run.clone());
         let task = tokio::spawn(async move {
             *written.lock().await = Some(record(&journal, undo).await?);
-            make(&engine, images, &run, &labels, &sockets).await
+            make(&engine, images, &run, &labels, &sockets, journal).await
         });
         let result = making.insert(task).await;
         *making = None;
@@ -102,8 +105,15 @@ impl Containers {
     /// undo entry stays in the journal.
     pub async fn clear(&self) -> Result<(), DockerError> {
         if let Some(making) = self.making.lock().await.take() {
-            // The caller of `start` was cancelled, so nobody needs the result.
-            let _ = making.await;
+            // The caller of `start` was cancelled, so only the disks are still of interest.
+            if let Ok(Ok(ClusterParts {
+                disks: Some(disks), ..
+            })) = making.await
+            {
+                let journal = self.journal.clone();
+                let cleared = tokio::task::spawn_blocking(move || disks.clear(&journal));
+                cleared.await.map_err(|_| DockerError::Ending)??;
+            }
         }
         let mut undo = self.undo.lock().await;
         let Some(id) = *undo else {
@@ -134,9 +144,81 @@ async fn make(
     run: &RunSpec,
     labels: &RunLabels,
     sockets: &Path,
+    journal: Arc<Journal>,
 ) -> Result<ClusterParts, DockerError> {
     fs::create_dir_all(sockets)
         .map_err(io(|| format!("create the directory {}", sockets.display())))?;
+    let powers = Powers {
+        mounts: run.disks.is_mounted(),
+        fuse: run.disks.has_power,
+        switch: run.impairs_clients,
+    };
+    let helper = async {
+        if powers == Powers::default() {
+            return Ok(None);
+        }
+        let helper = Helper::start(engine, &images, labels, sockets, powers).await;
+        helper.map(|helper| Some(Arc::new(helper)))
+    };
+    // Wait for both even if one fails, so that nothing is created after the cleanup.
+    let (helper, sandboxes) = tokio::join!(
+        helper,
+        make_sandboxes(engine, &images, run, labels, sockets)
+    );
+    let (
+        Sandboxes {
+            sandboxes,
+            addresses,
+            suite,
+        },
+        helper,
+    ) = (sandboxes?, helper?);
+    let agents = sandboxes
+        .iter()
+        .map(|sandbox| sandbox.agent.clone())
+        .collect();
+    let for_clients = helper.clone().filter(|_| powers.switch);
+    let links = ContainerLinks::open(agents, addresses, suite, run.wiring, for_clients).await?;
+    let mut runtime = ContainerRuntime::new(
+        engine.clone(),
+        images,
+        labels.clone(),
+        run.folder.clone(),
+        sandboxes,
+        run.begun,
+    );
+    let mut disks = None;
+    if let Some(helper) = helper.filter(|_| powers.mounts) {
+        let (mounter, run) = (helper.clone(), run.clone());
+        let made = tokio::task::spawn_blocking(move || {
+            Disks::make(&journal, mounter, &run.folder, run.nodes, run.disks)
+        });
+        let made = Arc::new(made.await.map_err(|_| DockerError::Ending)??);
+        runtime = runtime.on_disks(made.clone(), helper);
+        disks = Some(made);
+    }
+    Ok(ClusterParts {
+        runtime: Arc::new(runtime),
+        network: Arc::new(Network::Containers(Arc::new(links))),
+        disks,
+    })
+}
+
+/// The pause containers of a run, on their network.
+struct Sandboxes {
+    sandboxes: Vec<NodeSandbox>,
+    addresses: Vec<Ipv4Addr>,
+    /// keyquake's own address.
+    suite: Ipv4Addr,
+}
+
+async fn make_sandboxes(
+    engine: &Engine,
+    images: &Images,
+    run: &RunSpec,
+    labels: &RunLabels,
+    sockets: &Path,
+) -> Result<Sandboxes, DockerError> {
     let name = labels.name("net");
     let at = |host: u32| Ipv4Addr::from(u32::from(run.subnet) + host);
     // Use the same address layout as with namespaces. Nodes start at .1, and the host's end of the bridge has the last
@@ -160,7 +242,7 @@ async fn make(
             continue;
         };
         addresses.push(ip);
-        let mut spec = pause(&node_name(index), ip, &name, labels, &images, sockets);
+        let mut spec = pause(&node_name(index), ip, &name, labels, images, sockets);
         spec.devices
             .extend((run.wiring != Wiring::Plain).then(|| TUN.to_owned()));
         let (engine, sockets) = (engine.clone(), sockets.to_owned());
@@ -171,24 +253,10 @@ async fn make(
         sandboxes.push(result.map_err(|_| DockerError::Ending)??);
     }
     sandboxes.sort_by_key(|(index, _)| *index);
-    let sandboxes: Vec<NodeSandbox> = sandboxes.into_iter().map(|(_, sandbox)| sandbox).collect();
-    let agents = sandboxes
-        .iter()
-        .map(|sandbox| sandbox.agent.clone())
-        .collect();
-    let links = ContainerLinks::open(agents, addresses, suite, run.wiring).await?;
-    let runtime = ContainerRuntime::new(
-        engine.clone(),
-        images,
-        labels.clone(),
-        run.folder.clone(),
-        sandboxes,
-        run.begun,
-    );
-    let network = Network::Containers(Arc::new(links));
-    Ok(ClusterParts {
-        runtime: Arc::new(runtime),
-        network: Arc::new(network),
+    Ok(Sandboxes {
+        sandboxes: sandboxes.into_iter().map(|(_, sandbox)| sandbox).collect(),
+        addresses,
+        suite,
     })
 }
 
@@ -209,9 +277,7 @@ fn pause(
             .map(str::to_owned)
             .chain([uid.to_string(), gid.to_string()])
             .collect(),
-        env: Vec::new(),
-        user: None,
-        labels: labels.of_node(node, PAUSE, &images.content),
+        labels: labels.of_node(node, PAUSE, images.labels()),
         bind_mounts: vec![(sockets.to_owned(), PathBuf::from(SOCKETS))],
         namespaces: NamespaceSource::Network {
             name: network.to_owned(),
@@ -219,8 +285,7 @@ fn pause(
             hostname: node.to_owned(),
         },
         capabilities: [NET_ADMIN, SYS_PTRACE].map(str::to_owned).to_vec(),
-        devices: Vec::new(),
-        limits: Limits::default(),
+        ..ContainerSpec::default()
     }
 }
 
@@ -239,24 +304,14 @@ async fn start_pause(
             Ok(agent) => return Ok((index, NodeSandbox { pause: id, agent })),
             Err(error) => error,
         };
-        let alive = engine.state(&id).await?.running;
-        if !alive || Instant::now() > deadline {
-            let output = engine.last_output(&id).await.unwrap_or_default();
-            let output = output.trim();
-            return Err(DockerError::NoAgent {
-                node,
-                seconds: AGENT_WITHIN.as_secs(),
-                last: if alive {
-                    last.to_string()
-                } else {
-                    "its container has exited".to_owned()
-                },
-                words: if output.is_empty() {
-                    String::new()
-                } else {
-                    format!("; its last output was: {output}")
-                },
-            });
+        if !engine.state(&id).await?.running {
+            return Err(engine
+                .no_response(&id, &node, "it has exited".to_owned())
+                .await);
+        }
+        if Instant::now() > deadline {
+            let last = format!("after {} s: {last}", AGENT_WITHIN.as_secs());
+            return Err(engine.no_response(&id, &node, last).await);
         }
         tokio::time::sleep(TRY_AGAIN).await;
     }

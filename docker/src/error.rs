@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use keyquake_cluster::NetworkError;
 use keyquake_cluster::journal::JournalError;
+use keyquake_cluster::{DiskError, NetworkError};
 
 /// The oldest supported engine API version, as (major, minor).
 pub(crate) const API_MIN: (u32, u32) = (1, 41);
@@ -35,19 +35,13 @@ pub enum DockerError {
     )]
     Context { name: String, reason: String },
     #[error(
-        "the engine at {endpoint} is rootless, so its networks are in a separate namespace and keyquake can't \
-         reach the nodes; use the system engine (DOCKER_HOST=unix:///var/run/docker.sock), run keyquake in a \
-         container on this engine (docker/compose.yaml), or run the nodes as processes (--runtime process)"
+        "the engine at {endpoint} {reason}, so keyquake can't reach the network of the nodes; use this host's \
+         system engine (DOCKER_HOST=unix:///var/run/docker.sock), run keyquake in a container on this engine \
+         (docker/compose.yaml), or run the nodes as processes (--runtime process)"
     )]
-    Rootless { endpoint: String },
-    #[error(
-        "the plan limits the CPU time or memory of nodes, but this engine can't limit {what} because its control \
-         group has no such controller (see the warnings of `docker info`); delegate cpu and memory to the engine, \
-         or remove slow-cpu and memory-limit from the plan"
-    )]
-    NoLimits {
-        /// The resource that cannot be limited.
-        what: &'static str,
+    Unreachable {
+        endpoint: String,
+        reason: &'static str,
     },
     #[error(
         "the Docker engine at {endpoint} has API version {version}, but at least {}.{} (Docker 20.10) is required",
@@ -82,12 +76,11 @@ pub enum DockerError {
     )]
     NoSubnet,
     #[error(
-        "keyquake's agent container for {node} did not respond within {seconds} s ({last}){words}; if keyquake \
+        "keyquake's process `{what}` in a container did not respond ({last}){words}; if keyquake \
          runs in a container, its results directory must be mounted at the same path as on the host"
     )]
     NoAgent {
-        node: String,
-        seconds: u64,
+        what: String,
         /// The last connection error.
         last: String,
         /// The agent's last output, if there was any.
@@ -95,6 +88,8 @@ pub enum DockerError {
     },
     #[error(transparent)]
     Network(#[from] NetworkError),
+    #[error(transparent)]
+    Disk(#[from] DiskError),
     #[error(transparent)]
     Journal(#[from] JournalError),
     #[error("keyquake is shutting down")]

@@ -1,15 +1,18 @@
-//! Removes a run's containers and networks, either when it finishes or after it has died.
+//! Removes a run's containers, networks and mounts, either when it finishes or after it has died.
 
 use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use keyquake_cluster::journal::{Undo, Undoer};
+use keyquake_cluster::{mounts_of_run, recover_disks};
 use tokio::task::JoinSet;
 
-use crate::engine::{Engine, ListedContainer};
+use crate::engine::{Engine, ListedContainer, block_on};
 use crate::error::{DockerError, io};
-use crate::labels::MARKER;
+use crate::helper::{Helper, Powers};
+use crate::image::{ImageSources, Images};
+use crate::labels::{MARKER, RunLabels};
 
 /// Healing is complete once no new container or network has appeared for this long. The engine may still be executing a
 /// request that keyquake sent just before it died. An idle engine creates a network in about 0.1 s.
@@ -19,14 +22,15 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long removed containers may take to disappear.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Removes the containers and networks with this marker, and the agent sockets. Returns what was removed. This is
-/// idempotent and safe to interrupt at any point.
+/// Removes the containers, networks and mounts with this marker, and the agent sockets. Returns what was removed.
+/// This is idempotent and safe to interrupt at any point.
 pub(crate) async fn remove(
     engine: &Engine,
     marker: &str,
     sockets: &Path,
 ) -> Result<Vec<String>, DockerError> {
     let mut undone = remove_containers(engine, marker).await?;
+    undone.extend(remove_mounts(engine, marker, sockets).await?);
     // Remove the networks after the containers, because a network cannot be removed while in use. At this point, only
     // keyquake's own container can still be connected.
     for (id, name) in engine.networks(MARKER, marker).await? {
@@ -39,6 +43,39 @@ pub(crate) async fn remove(
         Err(error) => return Err(io(|| format!("remove {}", sockets.display()))(error)),
     }
     Ok(undone)
+}
+
+/// Recovers the disks that are still mounted because the run's helper was killed too. That takes a new helper.
+async fn remove_mounts(
+    engine: &Engine,
+    marker: &str,
+    sockets: &Path,
+) -> Result<Vec<String>, DockerError> {
+    let mountinfo = fs::read_to_string("/proc/self/mountinfo");
+    let mounted = mounts_of_run(&mountinfo.map_err(io(|| "list the mounts".into()))?, marker);
+    let Some(run_dir) = sockets.parent().filter(|_| !mounted.is_empty()) else {
+        return Ok(Vec::new());
+    };
+    fs::create_dir_all(sockets).map_err(io(|| format!("create {}", sockets.display())))?;
+    let images = Images::prepare(engine, &ImageSources::default()).await?;
+    let labels = RunLabels {
+        run: run_dir
+            .file_name()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .into_owned(),
+        marker: marker.to_owned(),
+    };
+    let powers = Powers {
+        mounts: true,
+        ..Powers::default()
+    };
+    let helper = Helper::start(engine, &images, &labels, sockets, powers).await?;
+    let run_dir = run_dir.to_owned();
+    let recovered =
+        tokio::task::spawn_blocking(move || recover_disks(&run_dir, &mounted, &helper)).await;
+    remove_containers(engine, marker).await?;
+    Ok(recovered.map_err(|_| DockerError::Ending)??)
 }
 
 /// Removes a network. If a container that was still being created has just connected to it, this removes the containers
@@ -82,8 +119,8 @@ async fn remove_containers(engine: &Engine, marker: &str) -> Result<Vec<String>,
             });
         }
         // Podman cannot remove a container while others share its network, so pause containers go last.
-        if left.iter().any(|container| !container.is_pause) {
-            left.retain(|container| !container.is_pause);
+        if left.iter().any(|container| !container.is_pause()) {
+            left.retain(|container| !container.is_pause());
         }
         let mut removals = JoinSet::new();
         for ListedContainer { id, name, .. } in left {
@@ -124,11 +161,7 @@ impl Undoer for ContainerUndoer {
 /// Removes a dead run's resources. This uses a single-threaded runtime because a run enters its network namespace
 /// after healing, and must have only one thread at that point.
 fn undo(marker: &str, engine: &str, sockets: &Path) -> Result<Vec<String>, DockerError> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(io(|| "start an async runtime".into()))?;
-    runtime.block_on(async {
+    block_on(async {
         let engine = Engine::at(engine).await?;
         let mut undone = remove(&engine, marker, sockets).await?;
         let mut quiet = Instant::now();

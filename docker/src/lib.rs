@@ -18,18 +18,20 @@
 //! cleans up after a keyquake process that was killed.
 //!
 //! As in a Kubernetes pod, a separate pause container holds each node's network and PID namespaces, so partitions
-//! survive restarts and upgrades. Cleanup takes at least 3 s, because the engine may still be executing earlier
-//! requests.
+//! survive restarts and upgrades. A run with dedicated disks or faults on client links also has a [`Helper`]. Healing
+//! takes at least 3 s, because the engine may still be executing earlier requests.
 
 pub mod agent;
 mod containers;
 mod engine;
 mod error;
 mod heal;
+mod helper;
 mod image;
 mod labels;
 mod links;
 mod runtime;
+mod sockets;
 mod subnet;
 mod suite;
 
@@ -37,5 +39,6 @@ pub use containers::{ClusterParts, Containers, RunSpec};
 pub use engine::Engine;
 pub use error::DockerError;
 pub use heal::ContainerUndoer;
-pub use image::{Image, ImageSource, ImageSources, Images};
+pub use helper::{EngineLimits, Helper};
+pub use image::{Image, ImageContent, ImageSource, ImageSources, Images};
 pub use runtime::ContainerRuntime;

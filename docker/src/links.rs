@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::Ipv4Addr;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
@@ -12,6 +13,7 @@ use keyquake_cluster::{
 use tokio::sync::Mutex;
 
 use crate::agent::Agent;
+use crate::helper::Helper;
 
 /// The timeout for measuring reachability between all nodes. This is longer than for namespaces because agents are
 /// separate processes that have to wait for a CPU on a busy host.
@@ -26,35 +28,45 @@ pub(crate) struct ContainerLinks {
     probing: Mutex<()>,
     /// Carries all packets between the nodes. Present only if links can be impaired.
     switch: Option<PacketSwitch>,
+    /// keyquake's own address.
+    suite: Ipv4Addr,
 }
 
 impl ContainerLinks {
     /// Adds a permanent entry for every node to the neighbour tables of all other nodes, so that ARP cannot heal a cut.
     /// Then waits until all links carry packets and keyquake can reach the nodes from its address, `suite`.
+    ///
+    /// With a `helper`, the clients' packets also pass through the packet switch.
     pub(crate) async fn open(
         agents: Vec<Agent>,
         addresses: Vec<Ipv4Addr>,
         suite: Ipv4Addr,
         wiring: Wiring,
+        helper: Option<Arc<Helper>>,
     ) -> Result<Self, NetworkError> {
         let mut links = Self {
             agents,
             addresses,
             probing: Mutex::new(()),
             switch: None,
+            suite,
         };
         for (from, to) in Matrix::all_open(links.node_count()).pairs() {
             links.set_link(from, to, LinkRule::Open).await?;
         }
         if wiring != Wiring::Plain {
-            links.switch = Some(links.start_switch(wiring).await?);
+            links.switch = Some(links.start_switch(wiring, helper).await?);
         }
-        links.wait_until_open(suite).await?;
+        links.wait_until_open().await?;
         Ok(links)
     }
 
     /// Connects the nodes through a packet switch, which takes over the traffic from the engine's bridge.
-    async fn start_switch(&self, wiring: Wiring) -> Result<PacketSwitch, NetworkError> {
+    async fn start_switch(
+        &self,
+        wiring: Wiring,
+        helper: Option<Arc<Helper>>,
+    ) -> Result<PacketSwitch, NetworkError> {
         let io = |source| NetworkError::Io {
             what: "connect the containers to the packet switch".into(),
             source,
@@ -66,9 +78,21 @@ impl ContainerLinks {
                 .iter()
                 .copied()
                 .filter(|&other| other != own)
+                .chain(helper.as_ref().map(|_| self.suite))
                 .collect();
             let device = agent.switch_device(others).await;
             ends.push((own, device.map_err(io)?));
+        }
+        if let Some(helper) = helper {
+            let (own, nodes) = (self.suite, self.addresses.clone());
+            let device =
+                tokio::task::spawn_blocking(move || helper.switch_device(own, nodes)).await;
+            ends.push((
+                own,
+                device
+                    .unwrap_or_else(|error| Err(error.into()))
+                    .map_err(io)?,
+            ));
         }
         let switch = PacketSwitch::start(ends).map_err(io)?;
         if let Wiring::Proxied { port } = wiring {
@@ -86,8 +110,8 @@ impl ContainerLinks {
         agent.ok_or(NetworkError::NoSuchNode { index, nodes })
     }
 
-    async fn wait_until_open(&self, suite: Ipv4Addr) -> Result<(), NetworkError> {
-        let own = ProbeSocket::at(suite).map_err(measuring)?;
+    async fn wait_until_open(&self) -> Result<(), NetworkError> {
+        let own = ProbeSocket::at(self.suite).map_err(measuring)?;
         let mut probers = self.probers();
         probers.push(&own);
         let nodes = self.node_count();
@@ -179,6 +203,13 @@ impl Links for ContainerLinks {
         for agent in &self.agents {
             let opened = agent.open_probe(port).await;
             probers.push(Box::new(opened.map_err(measuring)?));
+        }
+        if self
+            .switch()
+            .is_some_and(|switch| switch.ends() > probers.len())
+        {
+            let own = ProbeSocket::on_port(self.suite, port);
+            probers.push(Box::new(own.map_err(measuring)?));
         }
         Ok(probers)
     }

@@ -1,19 +1,36 @@
-//! Detects whether keyquake runs directly on the engine's host or in one of its containers.
+//! Detects whether keyquake runs on the engine's host, in one of its containers, or somewhere else.
 
 use std::fs;
+use std::io::ErrorKind;
+use std::net::UdpSocket;
 
-use crate::engine::Engine;
+use crate::engine::{Engine, NamespaceModes};
 use crate::error::DockerError;
 
 /// Returns the ID of the container that this process runs in, if that container has its own network and must therefore
 /// join the nodes' network. A process on the host's network can already reach all nodes.
 pub(crate) async fn own_container(engine: &Engine) -> Result<Option<String>, DockerError> {
+    match enclosing(engine).await? {
+        Some((id, modes)) => owner_of_network(engine, id, modes.network).await,
+        None => Ok(None),
+    }
+}
+
+/// Returns whether this process runs in a container in which the PIDs that the engine reports mean nothing.
+pub(crate) async fn hides_nodes(engine: &Engine) -> Result<bool, DockerError> {
+    Ok(enclosing(engine)
+        .await?
+        .is_some_and(|(_, modes)| modes.pid != "host"))
+}
+
+/// Returns the container of this engine that this process runs in.
+async fn enclosing(engine: &Engine) -> Result<Option<(String, NamespaceModes)>, DockerError> {
     let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
     let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     for id in candidates(&mounts, &groups) {
-        // If the container belongs to another engine, this engine reports no network mode for it.
-        if let Some(mode) = engine.network_mode(&id).await? {
-            return owner_of_network(engine, id, mode).await;
+        // If the container belongs to another engine, this engine reports no modes for it.
+        if let Some(modes) = engine.modes(&id).await? {
+            return Ok(Some((id, modes)));
         }
     }
     Ok(None)
@@ -27,7 +44,11 @@ async fn owner_of_network(
 ) -> Result<Option<String>, DockerError> {
     while let Some(other) = mode.strip_prefix("container:") {
         id = other.to_owned();
-        mode = engine.network_mode(&id).await?.unwrap_or_default();
+        mode = engine
+            .modes(&id)
+            .await?
+            .map(|modes| modes.network)
+            .unwrap_or_default();
     }
     match mode.as_str() {
         "host" => Ok(None),
@@ -40,34 +61,42 @@ async fn owner_of_network(
 }
 
 impl Engine {
-    /// Checks that nodes on this engine are reachable from this process and, if `limits` is set, that the engine
-    /// supports resource limits.
-    pub async fn check_fit(&self, limits: bool) -> Result<(), DockerError> {
-        if self.facts.rootless && own_container(self).await?.is_none() {
-            return Err(DockerError::Rootless {
-                endpoint: self.endpoint().to_owned(),
-            });
+    /// Checks that nodes on this engine are reachable from this process.
+    pub async fn check_reachable(&self) -> Result<(), DockerError> {
+        if own_container(self).await?.is_some() {
+            return Ok(());
         }
-        let missing = [
+        // Binding sends nothing. It fails if the address belongs to another network namespace or to a VM.
+        let is_foreign = |address| {
+            UdpSocket::bind((address, 0))
+                .is_err_and(|error| error.kind() == ErrorKind::AddrNotAvailable)
+        };
+        let reason = if self.facts.rootless {
+            "is rootless"
+        } else if self.facts.is_desktop {
+            "is Docker Desktop"
+        } else if self.default_gateway().await.is_some_and(is_foreign) {
+            "runs in a VM or in another container"
+        } else {
+            return Ok(());
+        };
+        Err(DockerError::Unreachable {
+            endpoint: self.endpoint().to_owned(),
+            reason,
+        })
+    }
+
+    /// Returns the reason and the remedy if the engine cannot limit the CPU time and memory of containers.
+    pub fn missing_controller(&self) -> Option<String> {
+        let all = [
             (self.facts.limits_cpu, "CPU time"),
             (self.facts.limits_memory, "memory"),
         ];
-        match missing.iter().find(|(has, _)| limits && !has) {
-            Some((_, what)) => Err(DockerError::NoLimits { what }),
-            None => Ok(()),
-        }
-    }
-
-    /// Returns whether this process runs in one of this engine's containers. If so, the engine cannot see mounts that
-    /// the process creates.
-    pub async fn holds_suite(&self) -> Result<bool, DockerError> {
-        let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
-        for id in candidates(&mounts, "") {
-            if self.network_mode(&id).await?.is_some() {
-                return Ok(true);
-            }
-        }
-        Ok(false)
+        let (_, what) = all.into_iter().find(|(has, _)| !has)?;
+        Some(format!(
+            "the Docker engine can't limit {what}, because its control group has no such controller (see the warnings \
+             of `docker info`); delegate cpu and memory to the engine"
+        ))
     }
 }
 
@@ -98,25 +127,57 @@ mod tests {
     use super::*;
     use crate::engine::mock::Mock;
 
+    async fn engine_with(info: &'static str, gateway: &'static str) -> Mock {
+        Mock::new(move |request| match request {
+            _ if request.contains("/info") => Some((200, info.to_owned())),
+            _ if request.contains("/networks/bridge") => Some((
+                200,
+                format!(
+                    r#"{{"Options": {{"com.docker.network.bridge.name": "docker0"}},
+                        "IPAM": {{"Config": [{{"Gateway": "{gateway}"}}]}}}}"#
+                ),
+            )),
+            _ => None,
+        })
+        .await
+    }
+
     #[tokio::test]
-    async fn rejects_unsuitable_engine() {
-        let refusal = async |info: &'static str, limits: bool| {
-            let info =
-                move |request: &str| request.contains("/info").then(|| (200, info.to_owned()));
-            let mock = Mock::new(info).await;
-            let fit = mock.engine.check_fit(limits).await;
-            fit.err().map(|error| error.to_string()).unwrap_or_default()
-        };
-        let text = refusal(r#"{"SecurityOptions": ["name=rootless"]}"#, false).await;
-        assert!(
-            text.contains("is rootless") && text.contains("DOCKER_HOST="),
-            "{text}"
-        );
-        let no_cpu_quota = r#"{"CpuCfsQuota": false, "MemoryLimit": true}"#;
-        let text = refusal(no_cpu_quota, true).await;
+    async fn rejects_engine_whose_nodes_are_unreachable() {
+        let (local, foreign) = ("127.0.0.1", "192.0.2.1");
+        for (info, gateway, reason) in [
+            (
+                r#"{"SecurityOptions": ["name=rootless"]}"#,
+                local,
+                "is rootless",
+            ),
+            (
+                r#"{"OperatingSystem": "Docker Desktop"}"#,
+                local,
+                "is Docker Desktop",
+            ),
+            ("{}", foreign, "runs in a VM"),
+        ] {
+            let mock = engine_with(info, gateway).await;
+            let text = mock.engine.check_reachable().await.unwrap_err().to_string();
+            assert!(
+                text.contains(reason) && text.contains("DOCKER_HOST="),
+                "{text}"
+            );
+        }
+        let mock = engine_with("{}", local).await;
+        mock.engine.check_reachable().await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn names_the_missing_controller() {
+        let mock = engine_with(r#"{"CpuCfsQuota": false, "MemoryLimit": true}"#, "").await;
+        let text = mock.engine.missing_controller().unwrap();
         assert!(text.contains("can't limit CPU time"), "{text}");
-        assert_eq!(refusal(no_cpu_quota, false).await, "");
-        assert_eq!(refusal("{}", true).await, "");
+        assert_eq!(
+            engine_with("{}", "").await.engine.missing_controller(),
+            None
+        );
     }
 
     #[tokio::test]

@@ -155,9 +155,34 @@ pub struct ImageInfo {
     pub name: String,
     /// The image ID: `sha256:` followed by 64 hex digits.
     pub id: String,
+    /// The digest of the image's layers and runtime configuration. Unlike the ID, it is the same for equal builds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub content: Option<String>,
     /// The repository digests (`name@sha256:…`). Empty if the image was never in a registry.
     #[serde(default)]
     pub digests: Vec<String>,
+}
+
+impl ImageInfo {
+    /// Returns the digest that identifies the build in this image.
+    pub fn identity(&self) -> &str {
+        self.content.as_ref().unwrap_or(&self.id)
+    }
+}
+
+impl RunInfo {
+    /// Returns the images that the user has supplied. keyquake has built the others from one of `binaries`, which
+    /// identifies that build.
+    pub fn given_images(&self) -> impl Iterator<Item = &ImageInfo> {
+        let is_built = |release: &String| {
+            self.binaries
+                .iter()
+                .any(|one| one.releases.contains(release))
+        };
+        self.images
+            .iter()
+            .filter(move |image| !is_built(&image.release))
+    }
 }
 
 /// The encryption keys of a run, and the steps that activated them before the workloads started. Paths are relative to

@@ -1,37 +1,27 @@
-//! Creates a dedicated disk for each node, if the plan requires it.
+//! Creates a dedicated disk for each node that runs as a process, if the plan requires it.
 
 use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::anyhow;
 use keyquake_cluster::journal::Journal;
-use keyquake_cluster::{DiskKind, Disks, NodeDirs, NodeSpec};
-use keyquake_plan::{DiskSize, Plan};
-
-/// The extension of the directory that contains a node's sidecar.
-const KEYS: &str = "keys";
+use keyquake_cluster::{Disks, OwnMounts};
+use keyquake_plan::Plan;
 
 /// Mounts the disks under the run directory. Returns `None` if the plan does not need them.
 pub async fn make(
     plan: &Plan,
     dir: &Path,
-    specs: &[NodeSpec],
     journal: &Arc<Journal>,
 ) -> anyhow::Result<Option<Arc<Disks>>> {
-    let kind = DiskKind {
-        bytes: plan.cluster.disk.map(DiskSize::bytes),
-        has_power: plan.needs_power(),
-    };
-    if kind.bytes.is_none() && !kind.has_power {
+    let (kind, nodes) = (plan.disks(), plan.all_nodes());
+    if !kind.is_mounted() {
         return Ok(None);
     }
-    let nodes = specs.iter().map(|spec| NodeDirs {
-        node: spec.id.clone(),
-        data: spec.data_dir.clone(),
-        keys: spec.data_dir.with_extension(KEYS),
+    let (dir, journal) = (dir.to_owned(), journal.clone());
+    let result = tokio::task::spawn_blocking(move || {
+        Disks::make(&journal, Arc::new(OwnMounts), &dir, nodes, kind)
     });
-    let (nodes, dir, journal) = (nodes.collect(), dir.to_owned(), journal.clone());
-    let result = tokio::task::spawn_blocking(move || Disks::make(&journal, &dir, nodes, kind));
     let result = result
         .await
         .map_err(|_| anyhow!("keyquake is shutting down"))?;

@@ -7,13 +7,13 @@ use std::time::Instant;
 
 use anyhow::anyhow;
 use keyquake_cluster::journal::Journal;
-use keyquake_cluster::{ClockError, Network, NetworkKind, NodeSpec, Runtime, Wiring, check_clocks};
-use keyquake_docker::{Containers, DockerError, Engine, ImageSources, Images, RunSpec};
+use keyquake_cluster::{NetworkKind, NodeSpec};
+use keyquake_docker::{
+    ClusterParts, Containers, DockerError, Engine, ImageSources, Images, RunSpec,
+};
 use keyquake_operator::Release;
 use keyquake_plan::{Plan, Programs};
 use keyquake_results::ImageInfo;
-
-use super::error::RunError;
 
 /// A compatible container engine, and all images that the plan needs.
 pub struct Docker {
@@ -27,25 +27,6 @@ impl Docker {
     /// Finds the container engine and prepares any missing images.
     pub async fn prepare(plan: &Plan, binaries: &Programs) -> anyhow::Result<Docker> {
         let engine = Engine::find().await?;
-        engine.check_fit(plan.needs_groups()).await?;
-        // In a container, clock faults are injected by keyquake's agent, which has the privileges to trace the node.
-        // The host's permissions don't matter, so only check the CPU architecture.
-        if let Err(error @ ClockError::UnsupportedArch(_)) = check_clocks()
-            && plan.needs_clocks()
-        {
-            let cause = anyhow!(
-                "clock faults are unavailable: {error}; remove the `clock` fault from the plan"
-            );
-            return Err(RunError::plan(cause).into());
-        }
-        if (plan.cluster.disk.is_some() || plan.needs_power()) && engine.holds_suite().await? {
-            let cause = anyhow!(
-                "node disks must be mounted where the container engine can see them, but keyquake itself runs in a \
-                 container of that engine; run keyquake on the engine's host, or remove `disk` and full-disk from \
-                 the plan"
-            );
-            return Err(RunError::plan(cause).into());
-        }
         let images = Images::prepare(&engine, &wanted(plan, binaries)).await?;
         let subnet = engine.free_subnet().await?;
         Ok(Docker {
@@ -73,6 +54,7 @@ impl Docker {
                 release: release.to_owned(),
                 name: image.name.clone(),
                 id: image.id.clone(),
+                content: Some(image.content.clone()),
                 digests: image.digests.clone(),
             })
         };
@@ -84,8 +66,8 @@ impl Docker {
         &mut self,
         id: &str,
         dir: &Path,
+        plan: &Plan,
         nodes: &[NodeSpec],
-        wiring: Wiring,
         journal: &Arc<Journal>,
         started: Instant,
     ) {
@@ -93,7 +75,9 @@ impl Docker {
             id: id.to_owned(),
             folder: dir.to_owned(),
             nodes: nodes.len() as u16,
-            wiring,
+            wiring: plan.wiring(nodes),
+            impairs_clients: plan.impairs_clients(),
+            disks: plan.disks(),
             subnet: self.subnet,
             begun: started,
         };
@@ -101,12 +85,11 @@ impl Docker {
         self.run = Some((run, containers));
     }
 
-    pub async fn make_network(&self) -> anyhow::Result<(Arc<dyn Runtime>, Arc<Network>)> {
+    pub async fn make_parts(&self) -> anyhow::Result<ClusterParts> {
         let named = self.run.as_ref();
         let (run, containers) =
             named.ok_or_else(|| anyhow!("the containers have not been assigned to a run"))?;
-        let resources = containers.start(self.images.clone(), run).await?;
-        Ok((resources.runtime, resources.network))
+        Ok(containers.start(self.images.clone(), run).await?)
     }
 
     /// Removes all containers and networks of the run.

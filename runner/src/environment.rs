@@ -13,9 +13,9 @@ use keyquake_cluster::{
 };
 use keyquake_nemesis::ActiveFaults;
 use keyquake_operator::Operator;
-use keyquake_plan::{Encryption, Plan};
+use keyquake_plan::Plan;
 use keyquake_results::{PhaseTiming, RunDir, RunInUse, RunInfo, Runs, counted};
-use keyquake_systems::{System, SystemOptions, system_of};
+use keyquake_systems::System;
 use keyquake_workloads::Recorder;
 use tokio::task::JoinSet;
 
@@ -23,10 +23,10 @@ use super::docker::Docker;
 use super::error::{RunError, RunErrorKind};
 use super::exit_reason::{exit_log, of_exit};
 use super::info::{binaries, run_info};
-use super::rehearsal::rehearse;
+use super::rehearsal::prepare_nodes;
 use super::start_failure::StartFailure;
 use super::stop::StopToken;
-use super::{RunOptions, disks, host_support, journal_dir, keys};
+use super::{RunOptions, disks, journal_dir, keys};
 use crate::observer::Observer;
 
 /// The grace period between asking a node to terminate and killing it.
@@ -80,54 +80,23 @@ pub struct RecordedRun {
 }
 
 impl Environment {
-    /// Creates the run directory and writes the plan, the keys and `run.json` to it.
+    /// Creates the run directory and writes the plan, the keys and `run.json` to it. `all` is the result of checking
+    /// the plan.
     pub fn prepare(
         plan: &Plan,
+        all: &[NodeSpec],
         network: NetworkKind,
         mut docker: Option<Docker>,
         options: &RunOptions,
         started: Instant,
     ) -> anyhow::Result<Environment> {
         let (results, sources) = (&options.results, &options.programs);
-        let system = system_of(
-            plan.cluster.configured_system(),
-            sources.files(docker.is_some()),
-        );
-        let system_options = SystemOptions {
-            release: Some(plan.cluster.release.clone()),
-            node_releases: plan.cluster.releases.clone(),
-            spares: plan.cluster.spares,
-            collide: plan.cluster.collide,
-            bugs: plan.cluster.bugs.clone(),
-            encryption: plan.cluster.encryption != Encryption::Off,
-            kms: plan.cluster.kms,
-            first_port: plan.cluster.first_port,
-            snapshot_every: plan.cluster.snapshot_every,
-            sharding: plan.cluster.sharding(),
-            env: Vec::new(),
-        };
-        let prepare =
-            |dir: &Path| system.prepare(plan.cluster.nodes, dir, &network, &system_options);
-        // Validate the plan before creating the run directory, so that a rejected plan leaves nothing behind. The
-        // results directory stands in for the run directory here.
-        let specs = prepare(results)?;
-        let all = rehearse(plan, &*system, &specs).map_err(RunError::plan)?;
-        sources
-            .used_by(all.iter().map(|spec| spec.release.clone()))
-            .check(plan.cluster.system, plan.cluster.runtime)?;
-        let binaries = binaries(plan, &all, sources)?;
+        let binaries = binaries(plan, all, sources)?;
         let images = docker
             .as_ref()
-            .map(|docker| docker.images_of(&all))
+            .map(|docker| docker.images_of(all))
             .transpose()?
             .unwrap_or_default();
-        // Check the host last, so that an invalid plan gets the same error on every host.
-        if docker.is_none() {
-            host_support::check(plan)?;
-        }
-        if let Some(kms) = plan.cluster.kms {
-            kms.find_server().map_err(anyhow::Error::msg)?;
-        }
         let dir = Runs::at(results).create(plan.seed, Timestamp::now(), options.mark.as_deref())?;
         let in_use = dir.mark_in_use();
         let path = dir
@@ -135,7 +104,7 @@ impl Environment {
             .canonicalize()
             .context("failed to resolve the path of the new run directory")?;
         let make = || -> anyhow::Result<Environment> {
-            let specs = prepare(&path)?;
+            let (system, specs) = prepare_nodes(plan, sources, &network, &path)?;
             dir.write_plan(&plan.to_toml()?)?;
             let mut info = run_info(plan, &dir, &specs, &network, sources);
             (info.binaries, info.images) = (binaries, images);
@@ -147,14 +116,7 @@ impl Environment {
             let recorder = Recorder::create(&dir.history(), started)?;
             let journal = Arc::new(Journal::open(&journal_dir(results), dir.id())?);
             if let Some(docker) = &mut docker {
-                docker.start(
-                    dir.id(),
-                    &path,
-                    &specs,
-                    plan.wiring(&specs),
-                    &journal,
-                    started,
-                );
+                docker.start(dir.id(), &path, plan, &specs, &journal, started);
             }
             options.observer.note(&format!(
                 "run {}: seed {}, {} planned",
@@ -167,7 +129,7 @@ impl Environment {
                 in_use,
                 folder: dir,
                 info,
-                system: system.clone(),
+                system,
                 specs,
                 recorder,
                 active: ActiveFaults::default(),
@@ -194,8 +156,7 @@ impl Environment {
     /// Starts all nodes and waits until the cluster serves clients.
     pub async fn start_cluster(&mut self) -> anyhow::Result<Arc<Cluster>> {
         let dir = self.folder.path().canonicalize()?;
-        self.disks = disks::make(&self.plan, &dir, &self.specs, &self.journal).await?;
-        let (runtime, network) = self.make_runtime().await?;
+        let (runtime, network) = self.make_runtime(&dir).await?;
         let specs = self.specs.clone();
         let mut cluster = Cluster::new(runtime, network, specs, self.journal.clone())?;
         if let Some(disks) = &self.disks {
@@ -245,10 +206,16 @@ impl Environment {
         self.specs.get(..count).unwrap_or(&self.specs)
     }
 
-    async fn make_runtime(&mut self) -> anyhow::Result<(Arc<dyn Runtime>, Arc<Network>)> {
+    async fn make_runtime(
+        &mut self,
+        dir: &Path,
+    ) -> anyhow::Result<(Arc<dyn Runtime>, Arc<Network>)> {
         if let Some(docker) = &self.docker {
-            return docker.make_network().await;
+            let parts = docker.make_parts().await?;
+            self.disks = parts.disks;
+            return Ok((parts.runtime, parts.network));
         }
+        self.disks = disks::make(&self.plan, dir, &self.journal).await?;
         let nodes = self.plan.all_nodes();
         let wiring = self.plan.wiring(&self.specs);
         let network = Arc::new(Network::wired(&self.network, nodes, wiring).await?);
@@ -367,16 +334,19 @@ impl Environment {
             Some(server) => server.stop().await,
             None => Ok(()),
         };
+        // The disks of containers are unmounted by a container, so they go first.
+        let disks_cleared = match &self.disks {
+            Some(disks) => disks::clear(disks, &self.journal).await,
+            None => Ok(()),
+        };
         if let Some(docker) = &self.docker {
             docker.clear().await?;
         }
         stopped?;
+        disks_cleared?;
         kms_stopped.context("failed to stop the KMS")?;
         if let Some(groups) = &self.groups {
             groups.clear(&self.journal)?;
-        }
-        if let Some(disks) = &self.disks {
-            disks::clear(disks, &self.journal).await?;
         }
         // Ignore errors here. The caller closes the history recorder again, and then checks whether the history is
         // complete.

@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
-use keyquake_cluster::NetworkError;
+use keyquake_cluster::{DiskError, NetworkError};
 use keyquake_docker::DockerError;
 use keyquake_systems::SystemError;
 
@@ -59,7 +59,21 @@ impl RunError {
         RunError::new(RunErrorKind::Stopped, cause)
     }
 
-    pub(crate) fn plan(cause: impl Into<anyhow::Error>) -> RunError {
+    /// Prefixes the message, and keeps the kind.
+    pub fn context(self, context: impl fmt::Display + Send + Sync + 'static) -> RunError {
+        let cause = self.cause.context(context);
+        RunError { cause, ..self }
+    }
+
+    /// Returns whether keyquake failed to set up containers, disks or links, for which the store is not responsible.
+    pub fn is_setup_failure(&self) -> bool {
+        let cause = &self.cause;
+        self.kind == RunErrorKind::HostCapabilities
+            && (cause.is::<DockerError>() || cause.is::<DiskError>() || cause.is::<NetworkError>())
+    }
+
+    /// Returns an error in the plan or in its builds.
+    pub fn plan(cause: impl Into<anyhow::Error>) -> RunError {
         RunError::new(RunErrorKind::Plan, cause)
     }
 }

@@ -40,15 +40,16 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Instant;
 
-use anyhow::{Context, anyhow, ensure};
-use keyquake_cluster::{HealReport, NetworkKind, NetworkMode, enter_own_hub};
-use keyquake_docker::{ContainerUndoer, ImageSource};
+use anyhow::{Context, anyhow};
+use keyquake_cluster::{HealReport, HealedRun, NetworkKind, NodeSpec, enter_own_hub};
+use keyquake_docker::{ContainerUndoer, Engine};
 
 use self::docker::Docker;
 use self::environment::Environment;
 pub(crate) use self::environment::RecordedRun;
 pub use self::error::{RunError, RunErrorKind, with_causes, with_relative_paths};
 pub use self::exact::ExactRuns;
+pub use self::host_support::{HostSupport, MissingNeed};
 pub(crate) use self::info::binary_args;
 pub use self::info::host;
 pub use self::observer::{Observer, RunState, StepChange, StepEvent};
@@ -100,6 +101,14 @@ impl RunOptions {
             elsewhere: None,
             stop: StopToken::default(),
             observer: Arc::new(()),
+        }
+    }
+
+    /// Returns what the host offers to a run with these options.
+    pub fn host(&self) -> HostSupport {
+        HostSupport {
+            network: self.network.clone(),
+            is_elsewhere: self.elsewhere.is_some(),
         }
     }
 }
@@ -163,6 +172,17 @@ pub fn heal(results: &Path) -> anyhow::Result<HealReport> {
         .with_context(|| format!("failed to read the heal journals in {}", journals.display()))
 }
 
+/// Removes the containers that a killed keyquake had created to test the Docker engine, if there is one. They belong
+/// to no results directory.
+pub fn heal_engine() -> Option<HealedRun> {
+    let removed = Engine::with(async |engine| engine.remove_abandoned_probes().await).ok()?;
+    (!removed.is_empty()).then(|| HealedRun {
+        run: "of the engine's test".to_owned(),
+        undone: Vec::from_iter(removed.iter().map(|name| format!("container {name}"))),
+        ..HealedRun::default()
+    })
+}
+
 /// Returns the directory that holds the heal journals for the runs under this results directory.
 pub fn journal_dir(results: &Path) -> PathBuf {
     results.join(".journal")
@@ -170,58 +190,34 @@ pub fn journal_dir(results: &Path) -> PathBuf {
 
 fn on_own_thread(plan: &Plan, options: &RunOptions) -> anyhow::Result<RecordedRun> {
     let started = Instant::now();
-    plan.check().map_err(RunError::plan)?;
-    plan.reject_missing_builds(&options.programs)
-        .map_err(RunError::plan)?;
-    plan.reject_missing_features(&options.programs)
-        .map_err(RunError::plan)?;
+    let host = HostSupport {
+        is_elsewhere: false,
+        ..options.host()
+    };
+    let all = host.check(plan, &options.programs)?;
     let network = match plan.cluster.runtime {
         RuntimeName::Docker => None,
-        RuntimeName::Process => Some(network(plan, options)?),
+        RuntimeName::Process => Some(host.network_of(plan)),
     };
+    if let Some(NetworkKind::Loopback { why }) = &network {
+        let text = format!("network: loopback, so partitions are unavailable ({why})");
+        options.observer.note(&text);
+    }
     if network == Some(NetworkKind::Namespace) {
         enter_own_hub()?;
     }
     let runtime = tokio::runtime::Runtime::new().context("failed to start the async runtime")?;
-    let result = runtime.block_on(session(plan, network, options, started));
+    let result = runtime.block_on(session(plan, &all, network, options, started));
     // Don't wait for the tasks, because clients of stopped nodes may still be waiting for a response.
     runtime.shutdown_background();
     result
-}
-
-/// Selects the network for nodes that run as processes. Returns an error if the plan requires network namespaces and
-/// they are unavailable.
-fn network(plan: &Plan, options: &RunOptions) -> anyhow::Result<NetworkKind> {
-    let network = match plan.cluster.network {
-        NetworkMode::Loopback => NetworkKind::Loopback {
-            why: "loopback was requested".to_owned(),
-        },
-        NetworkMode::Auto | NetworkMode::Namespace => options.network.clone(),
-    };
-    if let Some(why) = network.capabilities().why_not {
-        ensure!(
-            !plan.needs_links(),
-            "the plan has network faults, but network namespaces are unavailable: {why}; to run without them, select \
-             other faults, such as --faults kill,pause"
-        );
-        ensure!(
-            plan.cluster.network != NetworkMode::Namespace,
-            "the plan requires network namespaces, but they are unavailable: {why}"
-        );
-        let text = format!("network: loopback, so partitions are unavailable ({why})");
-        options.observer.note(&text);
-    }
-    let mut given = options.programs.all();
-    if given.any(|(_, source)| matches!(source, ImageSource::Named(_))) {
-        return Err(RunError::plan(anyhow!("--image requires --runtime docker")).into());
-    }
-    Ok(network)
 }
 
 /// Performs the part of a run that needs the cluster. `network` is `None` for containers, because the container
 /// engine creates their network.
 async fn session(
     plan: &Plan,
+    all: &[NodeSpec],
     network: Option<NetworkKind>,
     options: &RunOptions,
     started: Instant,
@@ -236,7 +232,7 @@ async fn session(
             (docker.kind(), Some(docker))
         }
     };
-    let mut environment = Environment::prepare(plan, network, docker, options, started)?;
+    let mut environment = Environment::prepare(plan, all, network, docker, options, started)?;
     let driven = drive::drive(&mut environment).await;
     let kms_error = environment.kms_error.get().cloned();
     // Tear down the cluster even after an error.

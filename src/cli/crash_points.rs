@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use clap::builder::{NonEmptyStringValueParser, PossibleValue, TypedValueParser};
 use clap::{Arg, Args, Command, Error, ValueEnum};
 use keyquake_campaigns::crash_points::kinds::{ClusterOperation, CrashKind};
+use keyquake_plan::RuntimeName;
 use keyquake_systems::SystemName;
 
 use super::store_name::StoreNameParser;
@@ -38,6 +39,9 @@ pub struct CrashPointsArgs {
     pub plan: Option<PathBuf>,
     #[command(flatten)]
     pub programs: ProgramArgs,
+    /// Run the nodes as processes (the default, unless there is an --image) or containers; this overrides the plan
+    #[arg(long, value_enum)]
+    pub runtime: Option<RuntimeName>,
     /// The number of concurrent trials (default: based on the number of CPUs)
     #[arg(long = "parallel", alias = "side-by-side", value_name = "N",
         value_parser = clap::value_parser!(u32).range(1..=64))]

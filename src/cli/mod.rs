@@ -28,6 +28,7 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use keyquake_cluster::KmsKind;
 use keyquake_plan::Encryption;
+use keyquake_plan::RuntimeName;
 use keyquake_results::ExactSeed;
 
 use self::admin::AdminArgs;
@@ -467,6 +468,9 @@ pub struct CampaignArgs {
     pub system: Option<String>,
     #[command(flatten)]
     pub programs: ProgramArgs,
+    /// Run the nodes as processes (the default, unless there is an --image) or containers; this overrides the file
+    #[arg(long, value_enum)]
+    pub runtime: Option<RuntimeName>,
     /// Make the trials of the example campaign use this KMS, and include KMS faults
     #[arg(long, value_name = "vault|aws", conflicts_with = "file")]
     pub kms: Option<KmsKind>,
@@ -475,7 +479,7 @@ pub struct CampaignArgs {
     pub until_found: bool,
     #[command(flatten)]
     pub share: ShareArgs,
-    /// Print the planned trials, their time and disk usage, and any requirements that this host does not meet
+    /// Print the planned trials and their time and disk usage, and fail if the command would be refused
     #[arg(long, conflicts_with = "coverage")]
     pub dry_run: bool,
     /// Print which situations and combinations of options have been tested so far, and exit
@@ -505,6 +509,9 @@ pub struct GateArgs {
     /// Like --previous-binary, but for a Docker image (`IMAGE` or `6a=IMAGE`)
     #[arg(long, value_name = "IMAGE")]
     pub previous_image: Vec<String>,
+    /// Run the nodes as processes (the default, unless there is an --image) or containers; this overrides the file
+    #[arg(long, value_enum)]
+    pub runtime: Option<RuntimeName>,
     /// If the build passes, save its performance as the baseline for the next build
     #[arg(long)]
     pub save_baseline: bool,
@@ -517,7 +524,7 @@ pub struct GateArgs {
     pub parallel: Option<u32>,
     #[command(flatten)]
     pub share: ShareArgs,
-    /// Print the planned trials, their time and disk usage, and any requirements that this host does not meet
+    /// Print the planned trials and their time and disk usage, and fail if the command would be refused
     #[arg(long)]
     pub dry_run: bool,
     /// Print a commented gate file and exit

@@ -28,6 +28,15 @@ impl ProgramArgs {
         self.binary.is_empty() && self.image.is_empty()
     }
 
+    /// Returns the runtime of a command without a file: that of the `option`, Docker for images, or the default.
+    pub fn runtime(&self, option: Option<RuntimeName>) -> RuntimeName {
+        let implied = (!self.image.is_empty()).then_some(RuntimeName::Docker);
+        option
+            .or(implied)
+            .or(defaults().runtime)
+            .unwrap_or_default()
+    }
+
     /// Returns the binaries and images from the command line. If there are none, falls back to those in
     /// `.config/keyquake.toml`, provided that the file names this store.
     pub fn for_store(&self, system: SystemName, runtime: RuntimeName) -> anyhow::Result<Programs> {

@@ -11,7 +11,7 @@ use keyquake_campaigns::campaign::backoff::FailureBackoff;
 use keyquake_campaigns::campaign::batches::RepeatBatches;
 use keyquake_campaigns::campaign::chooser::Chooser;
 use keyquake_campaigns::campaign::example::CAMPAIGN;
-use keyquake_campaigns::campaign::file::{CampaignFile, Combine};
+use keyquake_campaigns::campaign::file::CampaignFile;
 use keyquake_campaigns::campaign::fixed::{FixedTrial, FixedTrials, fixed_trials};
 use keyquake_campaigns::campaign::inconclusive::CampaignNotes;
 use keyquake_campaigns::campaign::kms::check_servers;
@@ -22,21 +22,19 @@ use keyquake_campaigns::campaign::on_new::OnNew;
 use keyquake_campaigns::campaign::releases::{drop_missing_releases, warn_of_missing};
 use keyquake_campaigns::campaign::shared::OpenShare;
 use keyquake_campaigns::campaign::summary::CampaignSummary;
-use keyquake_campaigns::campaign::{history, output, page, reach};
+use keyquake_campaigns::campaign::{history, output, page, preflight, reach};
 use keyquake_campaigns::findings::known::KnownFile;
 use keyquake_campaigns::findings::store::{TrialStore, WORK_DIR};
 use keyquake_campaigns::regressions::ComparingQueue;
 use keyquake_campaigns::regressions::builds::KeptBuilds;
 use keyquake_campaigns::share::job::SharedJob;
-use keyquake_cluster::{NetworkMode, can_lose_power};
-use keyquake_nemesis::FaultKind;
-use keyquake_plan::Programs;
-use keyquake_plan::generate::HostCapabilities;
+use keyquake_nemesis::POWER_LOSS;
+use keyquake_plan::{Programs, RuntimeName};
 use keyquake_results::shell_quote;
 use keyquake_terminal::screen::print_markdown;
 use keyquake_trials::engine::run_all;
 use keyquake_trials::progress::warn;
-use keyquake_trials::setup::TrialSetup;
+use keyquake_trials::setup::{TrialSetup, host_support, network_mode};
 use keyquake_trials::width::Width;
 use keyquake_trials::{Coverage, Shard, TrialRecord, clock};
 
@@ -45,9 +43,9 @@ use super::campaign_preview::{coverage, dry_run, example, surveyed};
 use super::quoted_options::quoted_options;
 use super::sharding::{share_options, shared_job};
 use crate::cli::CampaignArgs;
-use crate::exit::{Done, Failure, input};
+use crate::exit::{Done, Failure, input, run_failure};
 
-/// A parsed campaign file, with the faults and other options that this host does not support removed.
+/// A campaign that this host can run.
 struct GivenCampaign {
     file: CampaignFile,
     fixed: Vec<FixedTrial>,
@@ -62,7 +60,8 @@ struct GivenCampaign {
 pub fn campaign(args: CampaignArgs) -> Result<Done, Failure> {
     if args.example {
         let programs = args.programs.read().map_err(input)?;
-        return example(&CAMPAIGN, args.system.as_deref(), &programs, args.kms);
+        let builds = (&programs, args.programs.runtime(args.runtime));
+        return example(&CAMPAIGN, args.system.as_deref(), builds, args.kms);
     }
     let (mut file, binaries) = campaign_input::read(&args)?;
     file.system.warnings().into_iter().for_each(warn);
@@ -70,21 +69,27 @@ pub fn campaign(args: CampaignArgs) -> Result<Done, Failure> {
     let known = KnownFile::open(file.known.clone()).map_err(input)?;
     check_servers(&file.combine.kms).map_err(input)?;
     let missing = drop_missing_releases(&mut file, &binaries).map_err(input)?;
+    let host = host_support(&file.runtimes().map_err(input)?)?;
+    file.no_file_triggers = host.prevents(&POWER_LOSS, file.combine.runtimes());
     if args.coverage {
-        return coverage(&args, &file, &binaries);
+        return coverage(&args, &file, &binaries, &host);
     }
     check_time(args.time, &file, &fixed).map_err(input)?;
+    file.combine.check_cluster_sizes().map_err(input)?;
     if args.dry_run {
-        return dry_run(&args, &file, &fixed, &binaries, missing);
+        dry_run(&args, &file, &fixed, &binaries, &missing, &host)?;
     }
-    campaign_input::check_builds(&file, &binaries).map_err(input)?;
-    warn_of_missing(&missing);
-    let configured = Untried::of(&file);
+    preflight::check(&file, &fixed, &binaries, &host).map_err(run_failure)?;
     let path = args
         .file
         .as_deref()
         .unwrap_or(Path::new(file.system.as_str()));
     let job = shared_job(&args.share, path, file.share.as_ref())?;
+    if args.dry_run {
+        return Ok(Done::Fine);
+    }
+    warn_of_missing(&missing);
+    let configured = Untried::of(&file);
     let given = GivenCampaign {
         file,
         fixed,
@@ -128,10 +133,7 @@ fn run(args: &CampaignArgs, given: GivenCampaign) -> Result<Done, Failure> {
         job,
     } = given;
     let results = args.results.root.as_path();
-    let power = can_lose_power();
-    let mounts_disks =
-        may_mount(&file.combine, power) || fixed.iter().any(|one| one.plan.mounts_disks());
-    let mut setup = open_setup(results, binaries.clone(), mounts_disks)?;
+    let mut setup = open_setup(results, &file, &fixed, binaries.clone())?;
     let mut store = TrialStore::open(results, &setup.work_dir)?;
     let builds = KeptBuilds::open(results, &file, &binaries)?;
     let part = job.as_ref().map(|job| job.part.clone());
@@ -149,12 +151,14 @@ fn run(args: &CampaignArgs, given: GivenCampaign) -> Result<Done, Failure> {
     let seed = args.seed.unwrap_or_else(random);
     // Offset the seed, so that a restarted shard continues with different trials.
     let own_seed = seed.wrapping_add(before as u64);
-    let network = setup.options.network.clone();
-    let host = HostCapabilities {
-        network: Some(&network),
-        power,
-    };
-    let mut chooser = Chooser::new(&file, &binaries, host, own_seed, shard);
+    let (host, runtimes) = (setup.options.host(), file.combine.runtimes());
+    let mut chooser = Chooser::new(
+        &file,
+        &binaries,
+        host.capabilities(runtimes),
+        own_seed,
+        shard,
+    );
     let is_counted = |trial: &&TrialRecord| {
         let share = share.as_ref();
         share.is_some_and(|share| share.found.trials.contains_key(&trial.id))
@@ -210,7 +214,8 @@ fn run(args: &CampaignArgs, given: GivenCampaign) -> Result<Done, Failure> {
         notes: CampaignNotes {
             untried: configured,
             situations: reach::applicable(&file),
-            unused: Available::on_this_host(file.system, &binaries, &network).unused(&file.combine),
+            unused: Available::on_this_host(file.system, &binaries, &host, runtimes)
+                .unused(&file.combine),
             ..CampaignNotes::default()
         },
         part,
@@ -224,11 +229,13 @@ fn run(args: &CampaignArgs, given: GivenCampaign) -> Result<Done, Failure> {
 
 fn open_setup(
     results: &Path,
+    file: &CampaignFile,
+    fixed: &[FixedTrial],
     binaries: Programs,
-    mounts_disks: bool,
 ) -> anyhow::Result<TrialSetup> {
-    let dir_spec = (WORK_DIR, "campaign");
-    let mut setup = TrialSetup::open(results, dir_spec, NetworkMode::Auto, binaries)?;
+    let network = network_mode(&file.runtimes()?);
+    let mut setup = TrialSetup::open(results, (WORK_DIR, "campaign"), network, binaries)?;
+    let mounts_disks = may_mount(file) || fixed.iter().any(|one| one.plan.mounts_disks());
     let then =
         "stopping the running trials; the next campaign will continue where this one stopped";
     setup.prepare(mounts_disks, then)?;
@@ -243,7 +250,8 @@ fn run_trials(
     parallel: Option<u32>,
     setup: TrialSetup,
 ) -> anyhow::Result<(CampaignSummary, anyhow::Result<()>)> {
-    nightly.resume_repeats()?;
+    let host = setup.options.host();
+    nightly.resume_repeats(|plan| host.check(plan, &setup.options.programs).is_ok())?;
     let mut queue = ComparingQueue::new(nightly, builds);
     let width = match parallel {
         None => Width::measured(),
@@ -284,6 +292,7 @@ fn command(args: &CampaignArgs, seed: u64) -> String {
         ("--binary", &args.programs.binary),
         ("--image", &args.programs.image),
     ]));
+    argv.extend(args.runtime.map(|runtime| format!("--runtime {runtime}")));
     argv.extend(args.kms.map(|kms| format!("--kms {}", kms.as_str())));
     argv.extend([
         format!(
@@ -300,13 +309,13 @@ fn command(args: &CampaignArgs, seed: u64) -> String {
     argv.join(" ")
 }
 
-/// Returns whether a random trial may use disks that this process must mount. Container disks are excluded, because
-/// they are mounted where the container engine can see them.
-fn may_mount(combine: &Combine, power: bool) -> bool {
-    // If the campaign file lists no faults, trials use only the faults that the host supports.
-    let is_possible = power || !combine.faults.is_empty();
-    let needs_mounts = |kind: &&FaultKind| kind.needs_disks || kind.needs_power;
-    is_possible
-        && combine.runtime.iter().all(|runtime| runtime.is_process())
-        && combine.fault_kinds().iter().any(needs_mounts)
+/// Returns whether a random trial may use disks that this process must mount.
+fn may_mount(file: &CampaignFile) -> bool {
+    let has_disks = file.no_file_triggers.is_none()
+        || file
+            .combine
+            .fault_kinds()
+            .iter()
+            .any(|kind| kind.needs_disks);
+    has_disks && file.combine.runtimes().contains(&RuntimeName::Process)
 }

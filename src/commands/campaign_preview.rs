@@ -6,19 +6,19 @@ use keyquake_campaigns::campaign::available::Available;
 use keyquake_campaigns::campaign::chooser::Chooser;
 use keyquake_campaigns::campaign::dry_run::{DiskUse, DryRun, PlannedTrial, drawn_from, fitting};
 use keyquake_campaigns::campaign::example::Templates;
-use keyquake_campaigns::campaign::file::{CampaignFile, Combine};
+use keyquake_campaigns::campaign::file::CampaignFile;
 use keyquake_campaigns::campaign::fixed::FixedTrial;
 use keyquake_campaigns::campaign::inconclusive::once;
+use keyquake_campaigns::campaign::preflight::missing_faults;
 use keyquake_campaigns::campaign::session::CampaignResults;
 use keyquake_campaigns::campaign::{page, reach};
 use keyquake_campaigns::findings::store::{self, of_system};
 use keyquake_campaigns::share::store::ShareStore;
-use keyquake_cluster::{KmsKind, NetworkMode, allow_own_networks, can_lose_power};
-use keyquake_plan::Programs;
-use keyquake_plan::generate::HostCapabilities;
+use keyquake_cluster::KmsKind;
+use keyquake_plan::{Programs, RuntimeName};
+use keyquake_runner::{HostSupport, MissingNeed};
 use keyquake_systems::SystemName;
 use keyquake_terminal::screen::print_markdown;
-use keyquake_trials::needs::{MissingNeed, Needs, missing, unusable_binaries};
 use keyquake_trials::width::Width;
 use keyquake_trials::{Coverage, Shard, TrialRecord};
 
@@ -30,14 +30,14 @@ use crate::exit::{Done, Failure, input};
 pub fn example(
     templates: &Templates,
     system: Option<&str>,
-    programs: &Programs,
+    builds: (&Programs, RuntimeName),
     kms: Option<KmsKind>,
 ) -> Result<Done, Failure> {
     let spelling = system.unwrap_or("reference");
     let system: SystemName = spelling.parse().map_err(input)?;
     print!(
         "{}",
-        example_text(templates, (spelling, system), programs, kms)?
+        example_text(templates, (spelling, system), builds, kms)?
     );
     Ok(Done::Fine)
 }
@@ -48,16 +48,19 @@ pub fn dry_run(
     file: &CampaignFile,
     fixed: &[FixedTrial],
     binaries: &Programs,
-    missing_binaries: Vec<String>,
-) -> Result<Done, Failure> {
-    let nothing_tried = std::iter::empty();
-    let host = HostCapabilities {
-        network: None,
-        power: true,
-    };
+    missing_binaries: &[String],
+    host: &HostSupport,
+) -> Result<(), Failure> {
+    let (nothing_tried, runtimes) = (std::iter::empty(), file.combine.runtimes());
     surveyed(
         Coverage::default(),
-        &mut Chooser::new(file, binaries, host, 0, Shard::UNSHARDED),
+        &mut Chooser::new(
+            file,
+            binaries,
+            host.capabilities(runtimes),
+            args.seed.unwrap_or(0),
+            Shard::UNSHARDED,
+        ),
         nothing_tried,
         file,
     )?;
@@ -65,19 +68,10 @@ pub fn dry_run(
         let name = one.file.display().to_string();
         PlannedTrial::new(&name, &one.plan, Some(one.every))
     });
-    let mut needs = needs_of_random_trials(&file.combine);
-    needs.extend(
-        (fixed.iter()).map(|one| Needs::of_plan(&one.file.display().to_string(), &one.plan)),
-    );
-    let network = allow_own_networks(NetworkMode::Auto)?;
-    let unused = Available::on_this_host(file.system, binaries, &network).unused(&file.combine);
-    let mut missing = missing(&needs, &network)?;
-    missing.extend(unusable_binaries(
-        binaries,
-        file.system,
-        file.combine.strictest_runtime(),
-    ));
-    missing.extend(MissingNeed::binaries(missing_binaries));
+    let unused =
+        Available::on_this_host(file.system, binaries, host, runtimes).unused(&file.combine);
+    let mut missing = missing_faults(&file.combine, host);
+    missing.extend(without_binary(missing_binaries));
     let width = args.side_by_side.map(|width| width as usize);
     let parallel = width.unwrap_or_else(|| Width::measured().now);
     let dry_run = DryRun {
@@ -96,19 +90,17 @@ pub fn dry_run(
     } else {
         print!("{dry_run}")
     }
-    Ok(Done::Fine)
+    Ok(())
 }
 
-/// Returns the requirements of the faults and runtimes that random trials may use.
-fn needs_of_random_trials(combine: &Combine) -> Vec<Needs> {
-    let mut needs = Vec::new();
-    if combine.runtime.iter().any(|runtime| !runtime.is_process()) {
-        needs.push(Needs::of_containers());
-    }
-    if combine.runtime.is_empty() || combine.runtime.iter().any(|runtime| runtime.is_process()) {
-        needs.extend(combine.fault_kinds().into_iter().map(Needs::of_fault));
-    }
-    needs
+/// Reports the releases that are skipped because they have no binary.
+pub fn without_binary(releases: &[String]) -> Vec<MissingNeed> {
+    let why = "no binary was specified for these releases";
+    MissingNeed::by_reason(
+        releases
+            .iter()
+            .map(|release| (release.clone(), why.to_owned())),
+    )
 }
 
 /// Returns the campaign's coverage: all possible combinations of options, and those already tested on its store. Each
@@ -132,11 +124,9 @@ pub fn coverage(
     args: &CampaignArgs,
     file: &CampaignFile,
     binaries: &Programs,
+    host: &HostSupport,
 ) -> Result<Done, Failure> {
-    let host = HostCapabilities {
-        network: None,
-        power: can_lose_power(),
-    };
+    let host = host.capabilities(file.combine.runtimes());
     let mut chooser = Chooser::new(file, binaries, host, 0, Shard::UNSHARDED);
     let mut trials = store::read(&args.results.root)?;
     if let Some(location) = args.share.share.as_ref().or(file.share.as_ref()) {

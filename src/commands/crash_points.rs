@@ -5,18 +5,16 @@ use keyquake_campaigns::crash_points::operation::CrashedOperation;
 use keyquake_campaigns::crash_points::page;
 use keyquake_campaigns::crash_points::recorded::list;
 use keyquake_campaigns::crash_points::sweep::sweep;
-use keyquake_cluster::{NetworkMode, enter_own_mounts};
 use keyquake_terminal::screen::print_markdown;
-use keyquake_trials::setup::TrialSetup;
+use keyquake_trials::setup::{TrialSetup, host_support, network_mode};
 use keyquake_trials::width::Width;
 
 use crate::cli::CrashPointsArgs;
-use crate::commands::run::without_mounts;
-use crate::exit::{Done, Failure, input};
+use crate::exit::{Done, Failure, input, run_failure};
 
 /// Runs the trials that have no result yet, and prints the results of all trials.
 pub fn crash_points(args: &CrashPointsArgs) -> Result<Done, Failure> {
-    let operation = CrashedOperation::new(
+    let mut operation = CrashedOperation::new(
         args.operation.clone(),
         args.node.as_deref(),
         args.system,
@@ -25,25 +23,27 @@ pub fn crash_points(args: &CrashPointsArgs) -> Result<Done, Failure> {
         args.like.as_deref(),
     )
     .map_err(input)?;
+    if args.plan.is_none() || args.runtime.is_some() {
+        operation.set_runtime(args.programs.runtime(args.runtime));
+    }
     let listing = operation.listing()?;
     let cluster = &listing.cluster;
     let binaries = args
         .programs
         .for_store(cluster.system, cluster.runtime)
         .map_err(input)?;
-    binaries
-        .used_by(listing.releases())
-        .check(cluster.system, cluster.runtime)
-        .map_err(input)?;
+    let runtimes = [cluster.runtime];
+    let host = host_support(&runtimes)?;
+    // The user did not write this plan, and cannot remove its triggers.
+    if let Some(missing) = host.missing(&listing).first() {
+        return Err(anyhow!("this host cannot run crash-points: {}", missing.why).into());
+    }
+    host.check(&listing, &binaries).map_err(run_failure)?;
     let dir_spec = (".crash-points", "crash-points");
     let results = &args.results.root;
-    let mut setup = TrialSetup::open(results, dir_spec, NetworkMode::Auto, binaries)?;
-    if listing.mounts_disks() {
-        let instead = "run crash-points on a host that allows mounting file systems";
-        enter_own_mounts().map_err(|error| without_mounts(error, instead))?;
-    }
+    let mut setup = TrialSetup::open(results, dir_spec, network_mode(&runtimes), binaries)?;
     let then = "stopping the running trials; run the same command to resume";
-    setup.prepare(false, then)?;
+    setup.prepare(listing.mounts_disks(), then)?;
     let steps = list(&operation, &setup)?;
     if steps.is_empty() && !setup.options.stop.is_stopped() {
         return Err(Failure::Suite(anyhow!(

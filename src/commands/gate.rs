@@ -21,14 +21,13 @@ use keyquake_campaigns::gate::{TEMPLATES, page};
 use keyquake_campaigns::share::job::SharedJob;
 use keyquake_campaigns::share::kind::JobKind;
 use keyquake_campaigns::share::planned::resume;
-use keyquake_cluster::NetworkMode;
 use keyquake_judge::Verdict;
 use keyquake_plan::Plan;
 use keyquake_results::counted;
 use keyquake_terminal::screen::print_markdown;
 use keyquake_trials::engine::run_all;
 use keyquake_trials::progress::warn;
-use keyquake_trials::setup::TrialSetup;
+use keyquake_trials::setup::{TrialSetup, network_mode};
 use keyquake_trials::{Shard, clock};
 
 use self::input::GateInput;
@@ -42,7 +41,7 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
         return example(
             &TEMPLATES,
             args.system.as_deref(),
-            &Default::default(),
+            (&Default::default(), args.candidate.runtime(args.runtime)),
             None,
         );
     }
@@ -90,14 +89,13 @@ fn run(
     let mut setup = TrialSetup::open(
         results,
         (".gate", "gate"),
-        NetworkMode::Auto,
+        network_mode(&file.runtimes().map_err(input)?),
         builds.candidate.clone(),
     )?;
     page::clear(results)?;
-    let all = gate.plans(&setup.options.network).map_err(input)?;
-    let identities = builds
-        .identify(all.all.iter().map(|one| &one.plan))
-        .map_err(input)?;
+    let host = setup.options.host();
+    let mut all = gate.plans(&host).map_err(input)?;
+    let identities = gate.prepare(&mut all, &host)?;
     let (outline, tested) = (
         gate.outline(&all, &identities)?,
         gate.tested(&all, &identities),

@@ -7,7 +7,8 @@ use crate::exit::{Done, Failure};
 
 /// Cleans up the resources that killed runs left behind, and prints each action.
 pub fn heal(args: HealArgs) -> Result<Done, Failure> {
-    let report = keyquake_runner::heal(&args.results.root)?;
+    let mut report = keyquake_trials::work_dir::heal(&args.results.root)?;
+    report.dead.extend(keyquake_runner::heal_engine());
     if args.json {
         println!("{}", serde_json::to_string_pretty(&report)?);
     } else {

@@ -4,10 +4,9 @@ use anyhow::Context;
 use keyquake_campaigns::matrix::table::Table;
 use keyquake_campaigns::matrix::tally::Matrix;
 use keyquake_campaigns::matrix::{cells, page, sweep};
-use keyquake_cluster::NetworkMode;
 use keyquake_plan::Programs;
 use keyquake_terminal::screen::print_markdown;
-use keyquake_trials::setup::TrialSetup;
+use keyquake_trials::setup::{TrialSetup, network_mode};
 use keyquake_trials::width::Width;
 
 use crate::cli::MatrixArgs;
@@ -25,7 +24,13 @@ pub fn matrix(args: MatrixArgs) -> Result<Done, Failure> {
     let rows = cells::rows(&table, &selection).map_err(input)?;
     let cells = cells::cells(&rows, args.runs).map_err(input)?;
     let (results, dir_spec) = (&args.results.root, (".matrix", "matrix"));
-    let mut setup = TrialSetup::open(results, dir_spec, NetworkMode::Auto, Programs::default())?;
+    let runtimes = Vec::from_iter(cells.iter().map(|cell| cell.plan.cluster.runtime));
+    let mut setup = TrialSetup::open(
+        results,
+        dir_spec,
+        network_mode(&runtimes),
+        Programs::default(),
+    )?;
     let mounts_disks = cells.iter().any(|cell| cell.plan.mounts_disks());
     let then = "stopping the active runs; run the same command to resume";
     setup.prepare(mounts_disks, then)?;

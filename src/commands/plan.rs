@@ -4,6 +4,7 @@ use anyhow::anyhow;
 use keyquake_cluster::{NetworkKind, NetworkMode};
 use keyquake_plan::Plan;
 use keyquake_plan::generate::{self, HostCapabilities};
+use keyquake_runner::HostSupport;
 use keyquake_trials::progress::warn;
 
 use crate::cli::PlanArgs;
@@ -23,9 +24,13 @@ pub fn print(mut args: Box<PlanArgs>) -> Result<Done, Failure> {
     let loopback = NetworkKind::Loopback {
         why: "loopback was requested".to_owned(),
     };
+    let support = HostSupport {
+        network: loopback,
+        is_elsewhere: false,
+    };
     let host = HostCapabilities {
-        network: (options.cluster.network == NetworkMode::Loopback).then_some(&loopback),
-        power: keyquake_cluster::can_lose_power(),
+        network: (options.cluster.network == NetworkMode::Loopback).then_some(&support.network),
+        ..support.capabilities(&[runtime])
     };
     let generated = generate::plan(&options, &binaries, host).map_err(input)?;
     if let Some(note) = &generated.note {

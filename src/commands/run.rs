@@ -5,21 +5,19 @@ use std::sync::Arc;
 use anyhow::anyhow;
 use keyquake_campaigns::repeat::binaries::binaries_of;
 use keyquake_campaigns::repeat::stored_plan::StoredPlan;
-use keyquake_cluster::{
-    EnterError, NetworkKind, allow_own_networks, can_lose_power, enter_own_mounts,
-};
+use keyquake_cluster::{NetworkKind, allow_own_networks, enter_own_mounts};
 use keyquake_docker::ImageSource;
-use keyquake_plan::generate::{self, HostCapabilities};
+use keyquake_plan::generate;
 use keyquake_plan::version::split_build;
 use keyquake_plan::{Plan, Programs};
-use keyquake_runner::{ExactRuns, RunError, RunErrorKind, RunOptions};
+use keyquake_runner::{ExactRuns, RunOptions};
 use keyquake_terminal as terminal;
 use keyquake_trials::progress::warn;
 use keyquake_trials::work_dir::heal_dead_runs;
 
 use super::verdict;
 use crate::cli::RunArgs;
-use crate::exit::{Done, Failure, input};
+use crate::exit::{Done, Failure, input, run_failure};
 use crate::progress::RunProgress;
 
 /// Runs a scenario, a stored plan or a random plan, and prints the verdict.
@@ -73,10 +71,8 @@ pub fn run(mut args: Box<RunArgs>) -> Result<Done, Failure> {
             plan
         }
         None => {
-            let host = HostCapabilities {
-                network: runtime.is_process().then_some(&options.network),
-                power: args.exact.is_some() || can_lose_power(),
-            };
+            let support = options.host();
+            let host = support.capabilities(&[runtime]);
             let generated =
                 generate::plan(&args.shape.options(), &options.programs, host).map_err(input)?;
             if let Some(note) = &generated.note {
@@ -100,11 +96,9 @@ pub fn run(mut args: Box<RunArgs>) -> Result<Done, Failure> {
     }
     keyquake_trials::notices::print(&plan);
     check_releases(&plan, &options.programs, is_scenario).map_err(input)?;
-    if plan.mounts_disks() && args.exact.is_none() {
-        enter_own_mounts().map_err(|error| match args.plan {
-            Some(_) => error.into(),
-            None => without_mounts(error, "remove the faults that need mounts from --faults"),
-        })?;
+    // If the host lacks something, the run reports that, after any error in the plan.
+    if args.exact.is_none() && options.host().missing(&plan).is_empty() && plan.mounts_disks() {
+        enter_own_mounts()?;
     }
     // Namespaces must be entered before the first thread starts.
     options.stop = terminal::stop_token("stopping early; the history so far will be checked")?;
@@ -114,7 +108,7 @@ pub fn run(mut args: Box<RunArgs>) -> Result<Done, Failure> {
     } else {
         RunProgress::new(&plan)
     });
-    let run = keyquake_runner::run(&plan, &options).map_err(failure)?;
+    let run = keyquake_runner::run(&plan, &options).map_err(run_failure)?;
     verdict::print_notes(&run);
     if args.json {
         println!("{}", serde_json::to_string_pretty(&run.judgement)?);
@@ -168,48 +162,4 @@ fn check_releases(plan: &Plan, binaries: &Programs, is_scenario: bool) -> anyhow
         return Ok(());
     }
     plan.reject_missing_releases(&unnamed)
-}
-
-/// Builds the error for a host that does not allow mounts, for commands that have no plan file that the user could
-/// edit. `instead` is the workaround to suggest.
-pub fn without_mounts(error: EnterError, instead: &str) -> anyhow::Error {
-    match error {
-        EnterError::NoMounts { detail, hint } => anyhow!(
-            "no permission to mount disks for the nodes: {detail}; run as root, enable unprivileged user \
-             namespaces ({hint}), or {instead}"
-        ),
-        error => error.into(),
-    }
-}
-
-/// Classifies an invalid plan as an input error, and every other error as a failure of keyquake.
-fn failure(error: RunError) -> Failure {
-    match error.kind {
-        RunErrorKind::Plan => Failure::Input(error.cause),
-        _ => Failure::Suite(error.cause),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn mount_error_does_not_mention_plan() {
-        let error = EnterError::NoMounts {
-            detail: "unshare: denied".to_owned(),
-            hint: "sysctl x=1".to_owned(),
-        };
-        let message =
-            without_mounts(error, "remove the faults that need mounts from --faults").to_string();
-        assert!(
-            message.contains("denied") && message.contains("x=1"),
-            "{message}"
-        );
-        assert!(
-            message.ends_with("remove the faults that need mounts from --faults"),
-            "{message}"
-        );
-        assert!(!message.contains("plan"), "{message}");
-    }
 }

@@ -235,8 +235,8 @@ pub trait System: Send + Sync {
     /// operation.
     fn connect(&self, nodes: &[NodeSpec], canary: Canary) -> Arc<dyn Connect>;
 
-    /// Returns whether a binary has a feature, or `None` if the file does not reveal it.
-    fn detect(&self, _binary: &Path, _feature: BuildFeature) -> Option<bool> {
+    /// Returns the function that detects the features of a binary, or `None` if all builds have the same features.
+    fn feature_detector(&self) -> Option<FeatureDetector> {
         None
     }
 
@@ -254,3 +254,6 @@ pub trait System: Send + Sync {
         None
     }
 }
+
+/// Returns the features of a binary, or `None` if its content does not reveal them.
+pub type FeatureDetector = fn(&[u8]) -> Option<Vec<BuildFeature>>;

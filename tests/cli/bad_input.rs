@@ -222,7 +222,7 @@ fn partitions_require_namespaces() {
             "10s",
         ],
         4,
-        &["namespaces", "--faults kill,pause"],
+        &["cannot run partition", "namespaces", "remove"],
     );
 }
 

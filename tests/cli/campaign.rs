@@ -53,13 +53,14 @@ fn dry_run_describes_the_trials_and_creates_nothing() {
     let night = "campaign night.toml --time 1h --parallel 2 --dry-run";
     let night: Vec<&str> = night.split(' ').collect();
     let output = scene.run(&night);
-    assert_eq!(output.code, 0, "{}", output.stderr);
+    // The trials are listed even though the campaign would be refused.
+    assert_eq!(output.code, 2, "{}", output.stderr);
+    assert!(output.stderr.contains("./none: No such file"));
     for part in [
         "about 120 trials, 2 at a time, for a total of 1h",
         "plan.toml     9 s  kill; once every 10 trials",
         "release     6e",
         "unknown until a trial has run",
-        "the binary does not exist",
     ] {
         assert!(output.stdout.contains(part), "{part}: {}", output.stdout);
     }

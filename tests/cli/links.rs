@@ -20,12 +20,6 @@ fn rejects_invalid_link_faults() {
             "the store has no port `raft`; available ports: dynamo, grpc",
         ),
         (
-            "runtime = \"docker\"",
-            "\"n1\"",
-            "loss = \"5%\", with = \"clients\"",
-            "links to clients cannot be impaired when the nodes run in containers",
-        ),
-        (
             "",
             "\"n1\"",
             "loss = \"5%\", answers-to = \"/a/b\", port = \"resp\" },\n{ at = \"3s\", for = \"1s\", \
@@ -36,7 +30,7 @@ fn rejects_invalid_link_faults() {
             "network = \"loopback\"",
             "\"n1\"",
             "loss = \"5%\"",
-            "has network faults, but network namespaces are unavailable",
+            "cannot run network-degraded: network namespaces are unavailable",
         ),
     ] {
         let comma = if fields.is_empty() { "" } else { ", " };

@@ -18,6 +18,7 @@ mod exact;
 mod exercised;
 mod exported;
 mod failed_nodes;
+mod failed_trials;
 mod findings;
 mod gate;
 mod groups;

@@ -41,24 +41,21 @@ fn every_command_rejects_a_binary_that_cannot_run() {
     scene.file("artifact", "#!/bin/sh\n");
     let platforms = format!("macOS aarch64, but this host is Linux {ARCH}");
     for (binary, reason) in [("mac", platforms.as_str()), ("artifact", "chmod +x")] {
-        for (command, code) in [
-            ("run --plan plan.toml --binary", 2),
-            ("replay plan.toml --binary", 2),
-            ("shrink plan.toml --binary", 2),
-            ("bisect plan.toml --binary good --binary", 2),
-            ("crash-points bootstrap --system elastickv --binary", 2),
-            ("store check redis --binary", 2),
-            ("campaign night.toml --binary", 2),
-            ("campaign night.toml --dry-run --binary", 0),
-            ("gate night.toml --binary", 2),
-            ("gate night.toml --dry-run --binary", 0),
-            ("gate night.toml --binary good --previous-binary", 2),
-            (
-                "gate night.toml --dry-run --binary good --previous-binary",
-                0,
-            ),
+        for command in [
+            "run --plan plan.toml --binary",
+            "replay plan.toml --binary",
+            "shrink plan.toml --binary",
+            "bisect plan.toml --binary good --binary",
+            "crash-points bootstrap --system elastickv --binary",
+            "store check redis --binary",
+            "campaign night.toml --binary",
+            "campaign night.toml --dry-run --binary",
+            "gate night.toml --binary",
+            "gate night.toml --dry-run --binary",
+            "gate night.toml --binary good --previous-binary",
+            "gate night.toml --dry-run --binary good --previous-binary",
         ] {
-            expect(&scene, &format!("{command} {binary}"), code, reason);
+            expect(&scene, &format!("{command} {binary}"), 2, reason);
         }
     }
     assert!(run_dirs(&scene.dir.path().join("results/runs")).is_empty());

@@ -69,6 +69,19 @@ pub fn an_inconclusive_trial_is_repeated_alone(cli: &FakeCli) {
     assert_eq!(repeats[0]["side_by_side"], 1);
 }
 
+pub fn a_plan_that_the_file_now_excludes_is_not_repeated(cli: &FakeCli) {
+    for (results, nodes, is_repeated) in [("same", 3, true), ("changed", 5, false)] {
+        let line =
+            format!("campaign campaign.toml --time 6m --parallel 2 --results {results} --json");
+        // There is no time to repeat the inconclusive trial.
+        cli.write("campaign.toml", CLEAN);
+        cli.run_scripted(&line, &[Outcome::Inconclusive]);
+        cli.write("campaign.toml", &format!("{CLEAN}nodes = [{nodes}]"));
+        let summary = cli.run(&line).json();
+        assert_eq!(array(&summary["flaky"]).len(), usize::from(is_repeated));
+    }
+}
+
 pub fn a_failing_runner_ends_the_campaign_early(cli: &FakeCli) {
     cli.write("campaign.toml", CAMPAIGN);
     let start = cli.time();

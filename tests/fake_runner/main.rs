@@ -42,6 +42,7 @@ fn main() -> ExitCode {
         campaign::trials_start_until_the_deadline,
         campaign::a_violation_that_was_not_repeated_is_a_gap,
         campaign::an_inconclusive_trial_is_repeated_alone,
+        campaign::a_plan_that_the_file_now_excludes_is_not_repeated,
         campaign::a_failing_runner_ends_the_campaign_early,
         campaign::a_brief_runner_failure_does_not_end_the_campaign,
         end_to_end::a_build_is_compared_with_the_last_release,

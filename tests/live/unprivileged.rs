@@ -36,7 +36,11 @@ mod as_root {
             "memory-limit",
         ]));
         assert_eq!(refused.code, 4, "{}", refused.stderr);
-        for expected in ["control groups", "--runtime docker", "remove slow-cpu"] {
+        for expected in [
+            "control groups",
+            "--runtime docker",
+            "cannot run memory-limit",
+        ] {
             assert!(refused.stderr.contains(expected), "{}", refused.stderr);
         }
         let output = scene.conclusive_with(|| as_nobody(&["run", "--seed", "2", "--time", "8s"]));

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use keyquake_cluster::{KmsKind, NetworkKind};
+use keyquake_cluster::KmsKind;
 use keyquake_nemesis::{FAULTS, FaultKind};
 use keyquake_operator::CATALOGUE;
 use keyquake_plan::untried::OPERATOR;
-use keyquake_plan::{Encryption, Programs};
+use keyquake_plan::{Encryption, Programs, RuntimeName};
+use keyquake_runner::HostSupport;
 use keyquake_systems::SystemName;
-use keyquake_trials::needs::HostLimits;
 
 use super::file::{Combine, DEFAULT_VARIANT};
 use super::kms::{KekSource, any_build_has_kms};
@@ -39,12 +39,13 @@ impl Available {
     pub fn on_this_host(
         system: SystemName,
         binaries: &Programs,
-        network: &NetworkKind,
+        host: &HostSupport,
+        runtimes: &[RuntimeName],
     ) -> Available {
-        let host = HostLimits::find(network);
         let has_kms = keyquake_systems::facts(system).is_built_in
             || any_build_has_kms(system, binaries) == Some(true);
-        let mut available = Available::of_build(system, has_kms, |kind| host.prevent(kind));
+        let mut available =
+            Available::of_build(system, has_kms, |kind| host.prevents(kind, runtimes));
         for source in std::mem::take(&mut available.kms) {
             match source.host_limit() {
                 Some(reason) => available
@@ -59,11 +60,15 @@ impl Available {
     }
 
     /// Determines what this host supports if every trial keeps its key-encryption key in a KMS.
-    pub fn with_kms(system: SystemName, kms: KmsKind, network: &NetworkKind) -> Available {
-        let host = HostLimits::find(network);
+    pub fn with_kms(
+        system: SystemName,
+        kms: KmsKind,
+        host: &HostSupport,
+        runtimes: &[RuntimeName],
+    ) -> Available {
         // The campaign itself reports a missing server.
         let mut available = Available::of_build(system, true, |kind| {
-            host.prevent(kind).filter(|_| !kind.needs_kms)
+            host.prevents(kind, runtimes).filter(|_| !kind.needs_kms)
         });
         available.kms = vec![KekSource(Some(kms))];
         available

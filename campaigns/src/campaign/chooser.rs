@@ -203,7 +203,7 @@ impl<'a> Chooser<'a> {
         let mut refused = None;
         let store = keyquake_systems::facts(self.file.system);
         let (kind, goal) = (
-            within(assignment.kind, &self.file.combine),
+            within(assignment.kind, self.machine),
             assignment.goal.as_ref(),
         );
         let mix = FaultMix {

@@ -5,13 +5,15 @@ use std::fmt;
 use std::path::Path;
 use std::time::Duration;
 
+use anyhow::Context;
 use keyquake_plan::Plan;
 use keyquake_plan::untried::NONE;
 use keyquake_results::counted;
-use keyquake_trials::needs::MissingNeed;
+use keyquake_runner::MissingNeed;
 use keyquake_trials::plan_features::features;
 use keyquake_trials::title::title;
 use nix::sys::statvfs::statvfs;
+use nix::unistd::{AccessFlags, access};
 use serde::Serialize;
 
 use super::file::CampaignFile;
@@ -75,6 +77,7 @@ impl PlannedTrial {
 }
 
 impl DiskUse {
+    /// Fails if the real command could not store its results.
     pub fn of(file: &CampaignFile, results: &Path) -> anyhow::Result<DiskUse> {
         let trials = store::read(results)?;
         let sizes: Vec<u64> = of_system(trials.iter(), file.system)
@@ -82,14 +85,18 @@ impl DiskUse {
             .collect();
         let mean = sizes.iter().sum::<u64>().checked_div(sizes.len() as u64);
         // The results directory may not exist yet, so use its nearest existing ancestor.
-        let disk = results.ancestors().find_map(|path| {
-            let path = if path.as_os_str().is_empty() {
-                Path::new(".")
-            } else {
-                path
-            };
-            statvfs(path).ok()
-        });
+        let absolute = std::path::absolute(results)?;
+        let existing = absolute
+            .ancestors()
+            .find(|path| path.exists())
+            .unwrap_or(&absolute);
+        access(&existing.join("."), AccessFlags::W_OK).with_context(|| {
+            format!(
+                "cannot write to {}; pass a different --results",
+                existing.display()
+            )
+        })?;
+        let disk = statvfs(existing).ok();
         Ok(DiskUse {
             of_trial: mean,
             keep: file.keep,

@@ -5,8 +5,8 @@ use std::fmt::Write;
 
 use keyquake_docker::ImageSource;
 use keyquake_operator::{Release, UNNAMED_RELEASE};
-use keyquake_plan::Programs;
 use keyquake_plan::generate::sustained_time;
+use keyquake_plan::{Programs, RuntimeName};
 use keyquake_systems::SystemName;
 use toml::Value;
 
@@ -40,6 +40,7 @@ impl Templates {
         system: SystemName,
         available: &Available,
         programs: &Programs,
+        runtime: RuntimeName,
     ) -> String {
         let template = if keyquake_systems::facts(system).has_rollout {
             self.rollout
@@ -48,9 +49,17 @@ impl Templates {
         };
         let time = sustained_time(keyquake_systems::facts(system).recovery_bound);
         let has_kek_file = available.kms.is_empty() || available.kms.contains(&KekSource::FILE);
+        let runtime = list(
+            "runtime",
+            (!runtime.is_process()).then(|| runtime.to_string().into()),
+        );
         template
             .replacen("{time}", &format!("{}s", time.as_secs().max(TIME_MIN_S)), 1)
-            .replacen("{releases}\n", &releases(system, programs, has_kek_file), 1)
+            .replacen(
+                "{releases}\n",
+                &(releases(system, programs, has_kek_file) + &runtime),
+                1,
+            )
             .replacen("{combine}\n", &combine(available), 1)
             .replacen(
                 "\"{system}\"\n",
@@ -101,11 +110,7 @@ fn releases(system: SystemName, programs: &Programs, has_kek_file: bool) -> Stri
     } else if values == [UNNAMED_RELEASE] {
         values.clear();
     }
-    let has_images = programs
-        .all()
-        .any(|(_, source)| matches!(source, ImageSource::Named(_)));
     list("release", values.into_iter().map(Value::from))
-        + &list("runtime", has_images.then(|| "docker".into()))
 }
 
 fn combine(available: &Available) -> String {
@@ -175,7 +180,13 @@ pub(super) mod tests {
 
     impl Templates {
         fn example(&self, spelling: &str, system: SystemName, available: &Available) -> String {
-            self.with_builds(spelling, system, available, &Programs::default())
+            self.with_builds(
+                spelling,
+                system,
+                available,
+                &Programs::default(),
+                RuntimeName::Process,
+            )
         }
     }
 
@@ -257,8 +268,13 @@ pub(super) mod tests {
             let binaries = Vec::from_iter(binaries.split(' ').map(str::to_owned));
             let programs = keyquake_trials::binaries::parse(&binaries, &[]).unwrap();
             let system = store.parse().unwrap();
-            let text =
-                CAMPAIGN.with_builds(store, system, &Available::new(system, |_| None), &programs);
+            let text = CAMPAIGN.with_builds(
+                store,
+                system,
+                &Available::new(system, |_| None),
+                &programs,
+                RuntimeName::Process,
+            );
             let file = CampaignFile::parse(&text).unwrap();
             assert_eq!(file.combine.release.join(" "), releases);
             assert_eq!(

@@ -7,7 +7,8 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use keyquake_nemesis::{FAULTS, FaultKind};
 use keyquake_operator::{CATALOGUE, Leaders};
-use keyquake_plan::{Encryption, Programs, RuntimeName, size};
+use keyquake_plan::untried::OPERATOR;
+use keyquake_plan::{Encryption, Plan, Programs, RuntimeName, size};
 use keyquake_systems::user_path::resolve;
 use keyquake_systems::{SystemName, duration_text, in_directory, text_file, toml_text};
 use keyquake_trials::binaries::{self, resolve_spec};
@@ -49,6 +50,12 @@ pub struct CampaignFile {
     /// The directory that contains this file.
     #[serde(skip)]
     pub folder: PathBuf,
+    /// The value of `--runtime`, which also applies to the fixed plans.
+    #[serde(skip)]
+    runtime: Option<RuntimeName>,
+    /// The reason why trials on this host cannot have file triggers.
+    #[serde(skip)]
+    pub no_file_triggers: Option<String>,
     #[serde(default)]
     pub combine: Combine,
     /// Fixed plans that run periodically.
@@ -183,13 +190,48 @@ pub struct Combine {
 }
 
 impl Combine {
-    /// Returns the runtime to check binaries for. If trials use both, it is the one that needs an execute bit.
-    pub fn strictest_runtime(&self) -> RuntimeName {
-        if self.runtime.is_empty() || self.runtime.contains(&RuntimeName::Process) {
-            RuntimeName::Process
-        } else {
-            RuntimeName::Docker
+    /// Returns the runtimes of random trials and of the gate's suite.
+    pub fn runtimes(&self) -> &[RuntimeName] {
+        match self.runtime[..] {
+            [] => &[RuntimeName::Process],
+            _ => &self.runtime,
         }
+    }
+
+    /// Fails with all listed faults that need more nodes than any trial has.
+    pub fn check_cluster_sizes(&self) -> anyhow::Result<()> {
+        let Some(&most) = self.nodes.iter().max() else {
+            return Ok(());
+        };
+        let too_large = Vec::from_iter(self.faults.iter().filter_map(|name| {
+            let kinds = CATALOGUE.family(name).ok()?;
+            let least = kinds.iter().map(|kind| kind.nodes_min).min()?;
+            (least > most).then(|| format!("`{name}` needs at least {least} nodes"))
+        }));
+        ensure!(
+            too_large.is_empty(),
+            "some faults cannot be used in any trial, because `nodes` is at most {most}: {}; add a larger cluster to \
+             `nodes`, or remove them from `faults` in [combine]",
+            too_large.join(", ")
+        );
+        Ok(())
+    }
+
+    /// Returns whether a random trial could have this plan's runtime, cluster size, KMS, faults and steps.
+    pub fn allows(&self, plan: &Plan) -> bool {
+        let (cluster, kinds) = (&plan.cluster, self.fault_kinds());
+        let has_steps = self.faults.is_empty() || self.faults.iter().any(|name| name == OPERATOR);
+        let is_listed = |kind: &'static FaultKind| {
+            if kind.step {
+                has_steps
+            } else {
+                kinds.contains(&kind)
+            }
+        };
+        self.runtimes().contains(&cluster.runtime)
+            && (self.nodes.is_empty() || self.nodes.contains(&cluster.nodes))
+            && (cluster.kms.is_none() || self.kms.contains(&KekSource(cluster.kms)))
+            && plan.faults.iter().all(|fault| is_listed(fault.kind))
     }
 
     /// Returns whether any random trial may use a KMS.
@@ -250,6 +292,32 @@ fn bytes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
 }
 
 impl CampaignFile {
+    /// Selects the runtime. The option overrides the file, and images imply Docker unless the file sets a runtime.
+    pub fn select_runtime(&mut self, option: Option<RuntimeName>, has_images: bool) {
+        self.runtime = option;
+        let implied =
+            (has_images && self.combine.runtime.is_empty()).then_some(RuntimeName::Docker);
+        if let Some(runtime) = option.or(implied) {
+            self.combine.runtime = vec![runtime];
+        }
+    }
+
+    /// Reads one of the file's fixed plans.
+    pub fn read_plan(&self, fixed: &FixedPlan) -> anyhow::Result<Plan> {
+        let mut plan = Plan::read(&fixed.file)?;
+        plan.cluster.runtime = self.runtime.unwrap_or(plan.cluster.runtime);
+        Ok(plan)
+    }
+
+    /// Returns the runtimes of all trials, including the fixed plans.
+    pub fn runtimes(&self) -> anyhow::Result<Vec<RuntimeName>> {
+        let mut all = self.combine.runtimes().to_vec();
+        for fixed in &self.plans {
+            all.push(self.read_plan(fixed)?.cluster.runtime);
+        }
+        Ok(all)
+    }
+
     /// Reads a campaign file, and makes its paths relative to the current directory.
     pub fn read(path: &Path) -> anyhow::Result<CampaignFile> {
         let text = text_file::read(path)

@@ -29,7 +29,7 @@ pub struct FixedTrial {
 pub fn fixed_trials(file: &CampaignFile) -> anyhow::Result<Vec<FixedTrial>> {
     let mut trials = Vec::new();
     for fixed in &file.plans {
-        let plan = Plan::read(&fixed.file)?;
+        let plan = file.read_plan(fixed)?;
         ensure!(
             plan.cluster.system == file.system,
             "the plan {} is for {}, but the campaign is for {}",

@@ -15,7 +15,7 @@ use crate::findings::origin::BuildComparisons;
 
 /// A campaign is inconclusive if the fraction of trials that failed to run is at least `1 / FAILED`.
 const FAILED: usize = 10;
-/// The maximum length of a reason, in characters.
+/// The maximum length of the reason for an inconclusive verdict, in characters.
 const REASON: usize = 300;
 
 /// Facts that affect a campaign's summary but are not stored in any trial record, such as missing results.
@@ -80,7 +80,7 @@ pub fn inconclusive_reasons(trials: &[&TrialRecord], notes: &CampaignNotes) -> V
     }
     if failed.len() * FAILED >= all {
         let text = format!("{} of {all} trials failed to run", failed.len());
-        gaps.push(text + &most(&failed));
+        gaps.push(format!("{text}: {}", most(&failed)));
     }
     // One trial with a violation is enough to make the campaign inconclusive in two cases: the trial is still waiting
     // to be repeated in isolation, or no finding explains the violation.
@@ -100,7 +100,10 @@ pub fn inconclusive_reasons(trials: &[&TrialRecord], notes: &CampaignNotes) -> V
     }
     if undecided.len() * 2 > all {
         let text = format!("{} of {all} trials were inconclusive", undecided.len());
-        gaps.push(text + &most(&undecided));
+        gaps.push(format!(
+            "{text}: {}",
+            keyquake_findings::shortened(most(&undecided), REASON)
+        ));
     }
     let untried: Vec<String> = notes.untried.all().map(ToString::to_string).collect();
     if !untried.is_empty() {
@@ -120,16 +123,13 @@ fn undecided(trial: &TrialRecord) -> &str {
     }
 }
 
-fn most(reasons: &[&str]) -> String {
+fn most<'a>(reasons: &[&'a str]) -> &'a str {
     let mut counted: BTreeMap<&str, usize> = BTreeMap::new();
     for reason in reasons {
         *counted.entry(reason).or_default() += 1;
     }
     let most = counted.into_iter().max_by_key(|(_, count)| *count);
-    most.map_or(String::new(), |(reason, _)| {
-        let reason = keyquake_findings::shortened(reason, REASON);
-        format!(": {reason}")
-    })
+    most.map_or("", |(reason, _)| reason)
 }
 
 #[cfg(test)]

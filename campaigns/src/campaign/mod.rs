@@ -34,6 +34,7 @@ pub mod on_new;
 pub mod output;
 pub mod page;
 mod preferences;
+pub mod preflight;
 pub mod progress;
 pub mod reach;
 pub mod releases;

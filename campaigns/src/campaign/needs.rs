@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use keyquake_nemesis::{FaultKind, PARTITION_ONE, PAUSE, POWER_LOSS};
+use keyquake_nemesis::{FaultKind, PARTITION_ONE, PAUSE};
 use keyquake_operator::{Call, KeyRotation, Release, split_build};
 use keyquake_plan::Encryption;
 use keyquake_plan::generate::Aim;
@@ -21,12 +21,15 @@ const SNAPSHOT_VARIANT: &str = "frequent-snapshots";
 /// Returns the settings for trials that aim at a situation, or the setting that is missing from the file.
 pub(super) fn settings(file: &CampaignFile, situation: &Situation) -> Result<Combine, String> {
     let mut combine = file.combine.clone();
-    // Only a file trigger can crash a node while it starts, and a trial gets the disks for it with `power-loss`.
+    // Only a file trigger can crash a node while it starts.
     let is_rolling =
         keyquake_systems::facts(file.system).key_rotation() == Some(KeyRotation::Rolling);
-    let disks = (is_rolling && matches!(situation.aim, Some(Aim::Crash(_))))
-        .then_some(Need::Fault(&POWER_LOSS));
-    for &need in situation.needs.iter().chain(&disks) {
+    if let (true, Some(Aim::Crash(_)), Some(why)) =
+        (is_rolling, &situation.aim, &file.no_file_triggers)
+    {
+        return Err(format!("needs `file` triggers: {why}"));
+    }
+    for &need in situation.needs.iter() {
         narrow(&mut combine, need, file.system).map_err(|what| format!("needs {what}"))?;
     }
     Ok(combine)

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use keyquake_results::document;
+use keyquake_trials::TRIAL_NOTE;
 use maud::Markup;
 
 use super::history::StoredCampaign;
@@ -42,11 +43,10 @@ pub fn write(results: &Path, summary: &CampaignSummary) -> anyhow::Result<PathBu
 
 fn html(summary: &CampaignSummary, results: &Path) -> String {
     let run_url = |run: &str| {
-        results
-            .join(run)
-            .join("report.html")
-            .is_file()
-            .then(|| report_url(run))
+        let has = |name: &str| results.join(run).join(name).is_file();
+        // A trial that failed to run has no report, but its note contains the error.
+        let note = || has(TRIAL_NOTE).then(|| format!("../{run}/{TRIAL_NOTE}"));
+        has("report.html").then(|| report_url(run)).or_else(note)
     };
     let page = CampaignPage {
         findings: [

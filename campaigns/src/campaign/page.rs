@@ -22,7 +22,7 @@ const DIGEST: usize = 19;
 pub const SUMMARIES: &str = "campaigns";
 
 /// Returns the tables that describe the campaign as a whole. This excludes the lists of findings.
-pub fn circumstances(summary: &CampaignSummary) -> [Section; 10] {
+pub fn circumstances(summary: &CampaignSummary) -> [Section; 11] {
     let gaps = summary.gaps.iter().map(|why| vec![why.clone()]);
     let [missed, reached] = reach::sections(&summary.situations);
     let avoided = summary
@@ -38,12 +38,25 @@ pub fn circumstances(summary: &CampaignSummary) -> [Section; 10] {
         .inconclusive
         .iter()
         .map(|(why, count)| vec![count.to_string(), label_leading(why)]);
+    let failures = summary.failures.iter().map(|one| {
+        let run = one.run.as_ref().map_or("".into(), LinkedText::run);
+        vec![
+            one.trials.to_string().into(),
+            one.error.as_str().into(),
+            run,
+        ]
+    });
     let phases = summary
         .phases
         .iter()
         .map(|(phase, mean)| vec![phase_label(phase).to_owned(), format!("{mean:.1} s")]);
     [
         Section::new("Gaps in testing", &["reason"], gaps),
+        Section::new(
+            "Trials that failed to run",
+            &["trials", "error", "example"],
+            failures,
+        ),
         Section::new(
             "Hosts",
             &["shard", "state", "trials", "host", "last seen"],
@@ -62,11 +75,7 @@ pub fn circumstances(summary: &CampaignSummary) -> [Section; 10] {
             &["run"],
             flaky,
         ),
-        Section::new(
-            "Inconclusive and failed trials",
-            &["trials", "reason"],
-            inconclusive,
-        ),
+        Section::new("Inconclusive trials", &["trials", "reason"], inconclusive),
         Section::new("Time per phase", &["phase", "mean"], phases),
         Section::new(
             if summary.more_trials == 0 {
@@ -143,10 +152,7 @@ fn trial_row(trial: &ListedTrial) -> Vec<LinkedText> {
         ", not counted because the host was busy"
     };
     vec![
-        match trial.verdict {
-            Some(_) => LinkedText::run(&trial.id),
-            None => trial.id.as_str().into(),
-        },
+        LinkedText::run(&trial.id),
         minute(trial.began).into(),
         format!("{verdict}{but}").into(),
         match &trial.kind {

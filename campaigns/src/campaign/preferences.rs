@@ -5,7 +5,9 @@ use std::fmt::Display;
 
 use keyquake_nemesis::SeededRng;
 use keyquake_plan::Encryption;
-use keyquake_plan::generate::{ClusterSize, Preferences, Snapshots, TrialKind, is_release_9};
+use keyquake_plan::generate::{
+    ClusterSize, HostCapabilities, Preferences, Snapshots, TrialKind, is_release_9,
+};
 use keyquake_plan::untried::OPERATOR;
 use keyquake_systems::StoreFacts;
 
@@ -23,17 +25,9 @@ const ANY_KEK_EVERY: u64 = 4;
 /// Snapshot intervals with which a node that is away for a few seconds learns of key changes from a snapshot.
 pub(super) const FREQUENT_SNAPSHOTS: [u64; 2] = [200, 500];
 
-/// Returns the closest kind that `combine` allows.
-pub(super) fn within(kind: &'static TrialKind, combine: &Combine) -> &'static TrialKind {
-    kind.without_disks
-        .filter(|_| !mounts_disks(combine))
-        .unwrap_or(kind)
-}
-
-/// Checks whether trials can have file triggers. A campaign mounts disks only for the faults that its file lists.
-fn mounts_disks(combine: &Combine) -> bool {
-    combine.runtime.iter().all(|runtime| runtime.is_process())
-        && combine.fault_kinds().iter().any(|kind| kind.needs_power)
+/// Returns the closest kind that the host allows.
+pub(super) fn within(kind: &'static TrialKind, host: HostCapabilities<'_>) -> &'static TrialKind {
+    kind.without_disks.filter(|_| !host.power).unwrap_or(kind)
 }
 
 /// Removes the values of `combine` that don't suit a kind, unless they are [`overdue`].

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::file::CampaignFile;
 use super::needs::settings;
-use super::section::Section;
+use super::section::{LinkedText, Section};
 
 /// The IDs of the situations that apply to a store, each with any required setting that is missing.
 pub type Applicable = BTreeMap<String, Option<String>>;
@@ -39,6 +39,9 @@ pub struct ListedSituation {
     pub blocked_by: Vec<String>,
     /// Why it was not reached.
     pub reason: Option<String>,
+    /// The ID of a trial that aimed at it and failed to run, if it was not reached.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed_run: Option<String>,
 }
 
 pub fn applicable(file: &CampaignFile) -> Applicable {
@@ -74,6 +77,7 @@ fn listed(
         unrecovered: tallies().map(|tally| tally.unrecovered).sum(),
         blocked_by: Vec::new(),
         reason: None,
+        failed_run: None,
     };
     if listed.times > 0 {
         return listed;
@@ -83,7 +87,20 @@ fn listed(
         0 => trial.note.aim.as_ref() == Some(id),
         _ => trial.tally(id).unrecovered > 0,
     };
-    let attempts = Vec::from_iter(trials.iter().copied().filter(is_attempt));
+    let mut attempts = Vec::from_iter(trials.iter().copied().filter(is_attempt));
+    if attempts.is_empty() {
+        // A trial works on every open situation of its kind, but records only the first one.
+        let failed = |trial: &&TrialRecord| {
+            trial.failed_to_run() && trial.note.kind.as_deref() == Some(situation.kind.name)
+        };
+        attempts.extend(
+            trials
+                .iter()
+                .copied()
+                .filter(failed)
+                .filter(|_| obstacle.is_none()),
+        );
+    }
     listed.blocked_by = blockers(&attempts);
     listed.state = if listed.blocked_by.is_empty() {
         Reach::NeverReached
@@ -92,6 +109,9 @@ fn listed(
     };
     listed.is_possible = obstacle.is_none() || !attempts.is_empty();
     let count = counted(attempts.len() as u64, "trial");
+    let failed = Vec::from_iter(attempts.iter().filter(|trial| trial.failed_to_run()));
+    listed.failed_run = failed.last().map(|trial| trial.id.clone());
+    let failed = failed.len();
     listed.reason = Some(if attempts.is_empty() {
         obstacle
             .map_or(
@@ -101,6 +121,10 @@ fn listed(
             .to_owned()
     } else if listed.unrecovered > 0 {
         format!("the event occurred in {count}, but the node did not serve again")
+    } else if failed == attempts.len() {
+        format!("{count} aimed at it, but failed to run")
+    } else if failed > 0 {
+        format!("{count} aimed at it, of which {failed} failed to run")
     } else if attempts.iter().all(|trial| trial.tried().is_none()) {
         format!("{count} aimed at it, without a conclusive verdict")
     } else {
@@ -148,16 +172,20 @@ pub fn headline(all: &[ListedSituation]) -> Option<String> {
 pub fn sections(all: &[ListedSituation]) -> [Section; 2] {
     let (reached, missed): (Vec<_>, Vec<_>) =
         all.iter().partition(|one| one.state == Reach::Reached);
+    let has_failures = missed.iter().any(|one| one.failed_run.is_some());
+    let heads = &["situation", "state", "reason", "failed trial"][..3 + usize::from(has_failures)];
     let missed = missed.into_iter().map(|one| {
         let state = match one.state {
             Reach::Blocked => format!("blocked by {}", one.blocked_by.join(", ")),
             _ => "never reached".to_owned(),
         };
-        vec![
+        let cells = [
             one.title.clone(),
             state,
             one.reason.clone().unwrap_or_default(),
-        ]
+        ];
+        let run = has_failures.then(|| one.failed_run.as_ref().map_or("".into(), LinkedText::run));
+        Vec::from_iter(cells.map(LinkedText::from).into_iter().chain(run))
     });
     let reached = reached.into_iter().map(|one| {
         let mut text = format!(
@@ -171,11 +199,7 @@ pub fn sections(all: &[ListedSituation]) -> [Section; 2] {
         vec![one.title.clone(), text]
     });
     [
-        Section::new(
-            "Situations not reached",
-            &["situation", "state", "reason"],
-            missed,
-        ),
+        Section::new("Situations not reached", heads, missed),
         Section::new("Situations reached", &["situation", "reached"], reached),
     ]
 }

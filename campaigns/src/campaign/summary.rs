@@ -77,8 +77,11 @@ pub struct CampaignSummary {
     pub unused: BTreeMap<String, Vec<String>>,
     /// The trials that were valid when repeated in isolation.
     pub flaky: Vec<String>,
-    /// The number of inconclusive and failed trials, by reason.
+    /// The number of inconclusive trials, by reason.
     pub inconclusive: BTreeMap<String, usize>,
+    /// The trials that failed to run, by error, most frequent first.
+    #[serde(default)]
+    pub failures: Vec<ListedFailure>,
     /// The mean duration of each phase in seconds, longest first.
     pub phases: Vec<(String, f64)>,
     /// All trials, latest first.
@@ -94,6 +97,16 @@ pub struct CampaignSummary {
     pub job: Option<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub shards: Vec<ListedShard>,
+}
+
+/// The trials that failed to run with errors that differ only in their numbers.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ListedFailure {
+    pub trials: usize,
+    /// The complete error of one of them.
+    pub error: String,
+    /// The ID of that trial, unless it failed before it had a run directory.
+    pub run: Option<String>,
 }
 
 /// The status of one shard of a job.
@@ -175,7 +188,7 @@ impl CampaignSummary {
             comparisons: notes.comparisons.clone(),
         };
         let findings = list(trials, known, &scope);
-        let counted = |all: &[&TrialRecord]| all.iter().filter(|one| one.note.counts).count();
+        let counted = |all: &[&TrialRecord]| all.iter().filter(|one| one.is_rated()).count();
         let forecast = FindingForecast::of(&findings, counted(trials), counted(tonight));
         let (seen, unseen): (Vec<_>, Vec<_>) =
             findings.into_iter().partition(|one| one.tonight > 0);
@@ -218,7 +231,8 @@ impl CampaignSummary {
             coverage,
             unused: notes.unused.clone(),
             flaky: valid.filter_map(|one| one.note.repeats.clone()).collect(),
-            inconclusive: reasons(&counting, &notes.failures),
+            inconclusive: reasons(&counting),
+            failures: failures(&counting, &notes.failures),
             phases: phases(tonight),
             all_trials: tonight.iter().rev().map(|one| listed(one)).collect(),
             trials: counts(&counting, &notes.failures),
@@ -229,9 +243,10 @@ impl CampaignSummary {
         }
     }
 
+    /// Returns the rate of the trials that did run.
     pub fn per_hour(&self) -> f64 {
         let hours = (self.ended - self.began).as_secs_f64() / 3600.0;
-        self.trials.all as f64 / hours.max(1e-6)
+        (self.trials.all - self.trials.failed) as f64 / hours.max(1e-6)
     }
 }
 
@@ -242,7 +257,7 @@ fn listed(trial: &TrialRecord) -> ListedTrial {
         began: trial.started,
         took_s: trial.phases.values().sum::<u64>() as f64 / 1e3,
         verdict: trial.verdict,
-        counts: trial.note.counts,
+        counts: trial.note.counts || trial.failed_to_run(),
         what: plan.unwrap_or_else(|| title(&trial.features)),
         kind: trial.note.kind.clone(),
         release: trial.features.release().unwrap_or_default().to_owned(),
@@ -272,25 +287,45 @@ fn counts(trials: &[&TrialRecord], failures: &[String]) -> TrialCounts {
     counts
 }
 
-/// Counts inconclusive and failed trials by reason. Digits are masked, so that similar reasons are grouped.
-fn reasons(trials: &[&TrialRecord], failures: &[String]) -> BTreeMap<String, usize> {
-    let of_trials = trials
-        .iter()
-        .filter(|trial| trial.note.counts)
-        .filter_map(|trial| {
-            trial
-                .note
-                .failed
-                .clone()
-                .or(trial.inconclusive_reason.clone())
-        });
+/// Replaces each number, so that similar messages become equal.
+fn masked(message: &str) -> String {
+    let mut chars = Vec::from_iter(
+        message
+            .chars()
+            .map(|ch| if ch.is_ascii_digit() { '#' } else { ch }),
+    );
+    chars.dedup_by(|one, other| (*one, *other) == ('#', '#'));
+    String::from_iter(chars)
+}
+
+/// Counts inconclusive trials by reason.
+fn reasons(trials: &[&TrialRecord]) -> BTreeMap<String, usize> {
+    let counting = trials.iter().filter(|trial| trial.note.counts);
     let mut reasons = BTreeMap::new();
-    for reason in of_trials.chain(failures.iter().cloned()) {
-        let plain = reason.replace(|ch: char| ch.is_ascii_digit(), "#");
-        let plain = keyquake_findings::shortened(&plain, 160);
-        *reasons.entry(plain.replace("##", "#")).or_default() += 1;
+    for reason in counting.filter_map(|trial| trial.inconclusive_reason.as_deref()) {
+        let plain = keyquake_findings::shortened(&masked(reason), 160);
+        *reasons.entry(plain).or_default() += 1;
     }
     reasons
+}
+
+/// Groups the trials that failed to run. `without_run` are the errors of those that have no record.
+fn failures(trials: &[&TrialRecord], without_run: &[String]) -> Vec<ListedFailure> {
+    let failed = trials.iter().filter(|trial| trial.verdict.is_none());
+    let errors = (failed.map(|trial| (trial.failure(), Some(&trial.id))))
+        .chain(without_run.iter().map(|error| (error.as_str(), None)));
+    let mut by_error = BTreeMap::new();
+    for (error, run) in errors {
+        let first = || ListedFailure {
+            trials: 0,
+            error: error.to_owned(),
+            run: run.cloned(),
+        };
+        by_error.entry(masked(error)).or_insert_with(first).trials += 1;
+    }
+    let mut all = Vec::from_iter(by_error.into_values());
+    all.sort_by_key(|failure| std::cmp::Reverse(failure.trials));
+    all
 }
 
 fn phases(tonight: &[&TrialRecord]) -> Vec<(String, f64)> {
@@ -312,6 +347,51 @@ mod tests {
 
     use super::*;
     use crate::findings::tracked::tests::trial;
+
+    #[test]
+    fn trials_that_failed_to_run_are_in_no_rate() {
+        let failed = |id: usize| {
+            let mut record = TrialRecord {
+                verdict: None,
+                ..trial(&id.to_string(), &[])
+            };
+            record.note.failed = Some(format!("failed to mount {id}: os error 1"));
+            record.note.aim = Some("leader-kill-in-rotation".to_owned());
+            record
+        };
+        let trials = Vec::from_iter((9..12).map(failed).chain([trial("ran", &["lost"])]));
+        let trials = Vec::from_iter(&trials);
+        let notes = CampaignNotes {
+            situations: [("leader-kill-in-rotation".to_owned(), None)].into(),
+            ..CampaignNotes::default()
+        };
+        let (known, coverage) = (KnownFindings::default(), Coverage::default().summary());
+        let mut summary = CampaignSummary::of(
+            &trials,
+            &trials,
+            &[],
+            Timestamp::UNIX_EPOCH,
+            &notes,
+            &known,
+            coverage,
+        );
+        summary.ended = summary.began + std::time::Duration::from_secs(3600);
+        assert_eq!((summary.open[0].finding.rate, summary.counted[0]), (1.0, 1));
+        assert_eq!(summary.per_hour(), 1.0);
+        let [failure] = &summary.failures[..] else {
+            panic!("{:?}", summary.failures);
+        };
+        assert_eq!(
+            (failure.trials, &*failure.error),
+            (3, "failed to mount 9: os error 1")
+        );
+        let situation = &summary.situations[0];
+        assert_eq!(
+            situation.reason.as_deref(),
+            Some("3 trials aimed at it, but failed to run")
+        );
+        assert_eq!(situation.failed_run.as_deref(), Some("11"));
+    }
 
     #[test]
     fn only_conclusive_trials_clear_a_finding_or_pass_a_campaign() {

@@ -8,7 +8,7 @@ use clap::ValueEnum;
 use keyquake_cluster::StepPattern;
 use keyquake_invariants::Invariant;
 use keyquake_operator::{Release, UNNAMED_RELEASE};
-use keyquake_plan::Plan;
+use keyquake_plan::{Plan, RuntimeName};
 use keyquake_systems::SystemName;
 use toml::Value;
 
@@ -102,6 +102,10 @@ impl CrashedOperation {
             .listing()
             .with_context(|| format!("cannot run {}", crashed.name))?;
         Ok(crashed)
+    }
+
+    pub fn set_runtime(&mut self, runtime: RuntimeName) {
+        self.plan.cluster.runtime = runtime;
     }
 
     /// Returns the index of the operation among the plan's faults and steps.

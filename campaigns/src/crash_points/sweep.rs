@@ -116,8 +116,8 @@ impl TrialQueue for Sweep<'_> {
                 point.then = error.to_string();
                 return Some(CrashRun {
                     point,
+                    is_doubtful: !was_alone && !error.is_setup_failure(),
                     folder: error.folder,
-                    is_doubtful: !was_alone,
                 });
             }
             Ok(run) => run,

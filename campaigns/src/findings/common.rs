@@ -30,7 +30,7 @@ pub(super) fn shared_features<'a>(
     let ids: HashSet<&String> = ids.iter().collect();
     // Records from other hosts may have no features.
     let trials =
-        Vec::from_iter(trials.filter(|trial| trial.note.counts && !trial.features.is_empty()));
+        Vec::from_iter(trials.filter(|trial| trial.is_rated() && !trial.features.is_empty()));
     let showing = Vec::from_iter(trials.iter().filter(|trial| ids.contains(&trial.id)));
     if showing.len() < OCCURRENCES_MIN {
         return Vec::new();
@@ -86,6 +86,7 @@ mod tests {
             TrialRecord {
                 id: id.to_string(),
                 features: features.iter().collect(),
+                verdict: Some(keyquake_judge::Verdict::Violated),
                 ..TrialRecord::default()
             }
         }));

@@ -39,7 +39,7 @@ pub fn unmasking_advice(finding: &TrackedFinding, trials: &[TrialRecord]) -> Opt
     let same_store = trials
         .iter()
         .filter(|trial| trial.system == shortest.system);
-    let trials: Vec<&TrialRecord> = same_store.filter(|trial| trial.note.counts).collect();
+    let trials: Vec<&TrialRecord> = same_store.filter(|trial| trial.is_rated()).collect();
     if let Some(companion) = companion(finding, &trials) {
         let (with, shown) = (companion.with, companion.shown);
         return Some(format!(

@@ -151,7 +151,7 @@ pub type TrialsByStore = BTreeMap<String, usize>;
 
 pub fn by_store<'a>(trials: impl Iterator<Item = &'a TrialRecord>) -> TrialsByStore {
     let mut all = TrialsByStore::new();
-    for trial in trials.filter(|trial| trial.note.counts) {
+    for trial in trials.filter(|trial| trial.is_rated()) {
         match all.get_mut(&trial.system) {
             Some(count) => *count += 1,
             None => _ = all.insert(trial.system.clone(), 1),

@@ -8,7 +8,7 @@ use keyquake_docker::ImageSource;
 use keyquake_plan::version::split_build;
 use keyquake_plan::{Plan, Programs};
 use keyquake_results::digest_file;
-use keyquake_runner::is_script;
+use keyquake_runner::{HostSupport, RunError, is_script};
 use keyquake_trials::binaries::digests;
 
 use super::identity::BuildIdentity;
@@ -76,7 +76,7 @@ impl GateBuilds {
         programs
     }
 
-    /// Fails if a binary is missing or cannot run, so that no trial runs with a build that the user did not mean.
+    /// Fails if a binary is missing, so that no trial runs with a build that the user did not mean.
     pub fn identify<'a>(
         &self,
         plans: impl Iterator<Item = &'a Plan> + Clone,
@@ -101,8 +101,14 @@ impl GateBuilds {
         {
             let system = plan.cluster.system;
             let store = keyquake_systems::facts(system);
+            // Only a process can run the server on the `PATH`.
+            let needs_build = if store.is_built_in {
+                self.previous.is_some()
+            } else {
+                store.needs_binaries || !plan.cluster.runtime.is_process()
+            };
             ensure!(
-                !(store.needs_binaries || store.is_built_in && self.previous.is_some()),
+                !needs_build,
                 "the gate has no candidate build of the store `{system}`; pass --binary or --image, or set `binary` in \
                  the gate file"
             );
@@ -110,16 +116,36 @@ impl GateBuilds {
                 system.on_path()?;
             }
         }
-        for plan in plans {
-            let (system, runtime) = (plan.cluster.system, plan.cluster.runtime);
-            self.candidate
-                .check(system, runtime)
-                .context("invalid candidate")?;
-            previous
-                .check(system, runtime)
-                .context("invalid previous release")?;
-        }
         Ok(identities)
+    }
+
+    /// Fails if the runtime of one of the plans is unavailable, or cannot start one of the builds.
+    pub fn check<'a>(
+        &self,
+        plans: impl Iterator<Item = &'a Plan>,
+        host: &HostSupport,
+    ) -> Result<(), RunError> {
+        let mut checked = Vec::new();
+        for (system, runtime) in plans.map(|plan| (plan.cluster.system, plan.cluster.runtime)) {
+            if checked.contains(&(system, runtime)) {
+                continue;
+            }
+            checked.push((system, runtime));
+            // An unavailable runtime is not the fault of either build.
+            host.check_builds(&Programs::default(), system, runtime)?;
+            let previous = self
+                .previous
+                .iter()
+                .map(|build| (build, "invalid previous release"));
+            for (build, context) in [(&self.candidate, "invalid candidate")]
+                .into_iter()
+                .chain(previous)
+            {
+                let checked = host.check_builds(build, system, runtime);
+                checked.map_err(|error| error.context(context))?;
+            }
+        }
+        Ok(())
     }
 
     /// Fails if a build has been replaced since the gate started. Its trials would count for the wrong build.
@@ -135,8 +161,9 @@ impl GateBuilds {
                 // A busy container engine may have failed to respond.
                 _ => digests(programs).is_ok_and(|now| {
                     now.iter()
-                        .filter(|part| part.contains("sha256:"))
-                        .all(|part| initial.parts.contains(part))
+                        .zip(programs.all())
+                        .filter(|(_, (_, source))| matches!(source, ImageSource::Program(_)))
+                        .all(|(part, _)| initial.parts.contains(part))
                 }),
             };
             ensure!(

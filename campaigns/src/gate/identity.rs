@@ -2,14 +2,14 @@
 //!
 //! A build is identified by the digests of its binaries, their shared libraries apart from the C and C++ runtime, and
 //! the files that the adapter's command names. A host with other versions of those libraries therefore starts over. An
-//! image is identified by its ID.
+//! image is identified by its layers and its runtime configuration.
 
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use keyquake_docker::{Engine, ImageSource};
+use keyquake_docker::{Engine, ImageContent, ImageSource};
 use keyquake_findings::stable_hash;
 use keyquake_plan::Programs;
 use keyquake_results::digest_file;
@@ -31,8 +31,8 @@ const HOST_LIBRARIES: [&str; 9] = [
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BuildIdentity {
-    /// The [`digests`] of the build, with image IDs instead of tags, and `NAME=DIGEST` for each shared library and
-    /// adapter file.
+    /// The [`digests`] of the build, with the content of images instead of their names, and `NAME=DIGEST` for each
+    /// shared library and adapter file.
     pub parts: Vec<String>,
     /// Whether equal parts imply an equal build. A script, or a binary from the `PATH`, can start different builds.
     pub is_fixed: bool,
@@ -48,9 +48,8 @@ impl BuildIdentity {
         let mut is_fixed = true;
         for (at, (release, source)) in programs.all().enumerate() {
             let more = match source {
-                ImageSource::Named(name) if name.contains("sha256:") => continue,
-                ImageSource::Named(name) => image_id(name).map(|id| {
-                    parts[at] = format!("{}={id}", release.unwrap_or_default());
+                ImageSource::Named(name) => image(name).map(|image| {
+                    parts[at] = format!("{}={}", release.unwrap_or_default(), image.digest());
                     Vec::new()
                 }),
                 ImageSource::Program(path) if is_script(path) => None,
@@ -85,12 +84,9 @@ pub fn short_name(parts: &[String]) -> String {
     }
 }
 
-fn image_id(name: &str) -> Option<String> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .ok()?;
-    runtime.block_on(async { Engine::find().await.ok()?.image_id(name).await.ok()? })
+/// Returns `None` if the engine does not respond or does not have the image.
+pub fn image(name: &str) -> Option<ImageContent> {
+    Engine::with(async |engine| ImageContent::of(engine, name).await).ok()
 }
 
 /// Returns `NAME=DIGEST` for the shared libraries that a binary loads when it starts, or `None` if they are unknown.

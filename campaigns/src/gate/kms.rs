@@ -68,7 +68,6 @@ mod tests {
     use keyquake_trials::binaries::parse;
 
     use super::*;
-    use crate::campaign::available::Available;
     use crate::gate::suite::{SuiteOptions, suite};
 
     const WITH: &str = "\x7fELF raftDataDir kekUri";
@@ -101,7 +100,6 @@ mod tests {
                 ..kms
             }),
             seed: 1,
-            available: &Available::new(file.system, |_| None),
         })
         .unwrap()
         .plans;

@@ -5,11 +5,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context, anyhow, bail, ensure};
-use keyquake_cluster::{NetworkKind, can_lose_power};
-use keyquake_plan::generate::HostCapabilities;
 use keyquake_plan::names::unknown;
 use keyquake_plan::version::newest;
-use keyquake_plan::{Plan, Programs, RuntimeName};
+use keyquake_plan::{Plan, Programs};
+use keyquake_runner::{HostSupport, RunError, RunErrorKind};
 use keyquake_trials::plan_features::features;
 use keyquake_trials::progress::warn;
 use keyquake_trials::{Coverage, Shard};
@@ -17,8 +16,8 @@ use keyquake_trials::{Coverage, Shard};
 use super::builds::GateBuilds;
 use super::kms;
 use super::result::RANDOM;
+use super::samples::BuildSide;
 use super::suite::{OmittedPlan, PlanForm, PlanForms, Suite, SuiteOptions, suite};
-use crate::campaign::available::Available;
 use crate::campaign::chooser::{Chooser, GeneratedPlan};
 use crate::campaign::file::{CampaignFile, SuiteSelection};
 use crate::campaign::named::Named;
@@ -95,8 +94,10 @@ impl GatePlan {
 
 pub struct GatePlans {
     pub all: Vec<GatePlan>,
-    /// The name of each built-in plan that this host can't run, and the reason.
+    /// The name of each plan that this host can't run, and the reason.
     pub omitted: Vec<(String, String)>,
+    /// The names of the plans that the gate file lists, whether or not they are omitted.
+    pub listed: Vec<String>,
     /// See [`Suite::inapplicable`].
     pub inapplicable: Vec<OmittedPlan>,
 }
@@ -108,30 +109,28 @@ impl GatePlans {
         file: &CampaignFile,
         dir: &Path,
         builds: &GateBuilds,
-        network: &NetworkKind,
+        host: &HostSupport,
         seed: u64,
         spares: usize,
     ) -> anyhow::Result<GatePlans> {
         let mut all = Vec::new();
         for fixed in &file.plans {
             let name = fixed.file.strip_prefix(dir).unwrap_or(&fixed.file);
-            all.push(GatePlan::fixed(
-                name.display().to_string(),
-                Plan::read(&fixed.file)?,
-                None,
-            ));
+            let plan = file.read_plan(fixed)?;
+            all.push(GatePlan::fixed(name.display().to_string(), plan, None));
         }
+        let listed = Vec::from_iter(all.iter().map(|one| one.name.clone()));
         let Suite {
             plans,
             omitted,
             inapplicable,
-        } = built_in(file, builds, network, seed)?;
+        } = built_in(file, builds, seed)?;
         all.extend(plans.into_iter().map(|one| GatePlan {
             is_repeatable: !one.forms.has_race() && !file.gate.has_rounds(),
             forms: Some(Arc::new(one.forms)),
             ..GatePlan::fixed(one.name, one.plan, Some(one.question))
         }));
-        all.extend(random(file, &builds.candidate, network, seed, spares)?);
+        all.extend(random(file, &builds.candidate, host, seed, spares)?);
         ensure!(
             !all.is_empty() || !omitted.is_empty(),
             "the gate has no trials; set `suite = true` or `random` in [gate], or add a [[plan]]"
@@ -143,10 +142,40 @@ impl GatePlans {
         let plans = GatePlans {
             all,
             omitted,
+            listed,
             inapplicable,
         };
         plans.warn_of_unknown(&file.gate.inconclusive);
         Ok(plans)
+    }
+
+    /// Fails if the builds cannot run here, or if a plan of the gate file is invalid. Moves the plans whose faults this
+    /// host cannot inject to `omitted`, which makes the gate inconclusive.
+    pub fn fit_to_host(&mut self, builds: &GateBuilds, host: &HostSupport) -> Result<(), RunError> {
+        // This tests the engine, so it comes before the check that reports an engine that does not work.
+        let reasons = Vec::from_iter(self.all.iter().map(|one| host.missing(&one.plan).pop()));
+        builds.check(self.all.iter().map(|one| &one.plan), host)?;
+        for one in self
+            .all
+            .iter()
+            .filter(|one| self.listed.contains(&one.name))
+        {
+            match host.check(&one.plan, &builds.programs(&one.plan, BuildSide::Candidate)) {
+                Err(error) if error.kind == RunErrorKind::Plan => {
+                    return Err(error.context(format!("cannot run the plan {}", one.name)));
+                }
+                _ => {}
+            }
+        }
+        for (one, missing) in std::mem::take(&mut self.all).into_iter().zip(reasons) {
+            match missing {
+                None => self.all.push(one),
+                // All random plans have the same name.
+                Some(_) if self.omitted.iter().any(|(name, _)| *name == one.name) => {}
+                Some(missing) => self.omitted.push((one.name, missing.why)),
+            }
+        }
+        Ok(())
     }
 
     /// Warns of each entry in `inconclusive` that names no plan of this gate.
@@ -171,12 +200,7 @@ pub fn spares_per_trial(file: &CampaignFile) -> usize {
 }
 
 /// Returns the part of the suite that the gate file selects.
-fn built_in(
-    file: &CampaignFile,
-    builds: &GateBuilds,
-    network: &NetworkKind,
-    seed: u64,
-) -> anyhow::Result<Suite> {
+fn built_in(file: &CampaignFile, builds: &GateBuilds, seed: u64) -> anyhow::Result<Suite> {
     let rules = &file.gate;
     ensure!(
         !rules.startup_guards || keyquake_systems::facts(file.system).has_rollout,
@@ -192,17 +216,11 @@ fn built_in(
     let mut suite = suite(&SuiteOptions {
         system: file.system,
         release: release(file, builds),
-        runtime: file
-            .combine
-            .runtime
-            .first()
-            .copied()
-            .unwrap_or(RuntimeName::Process),
+        runtime: file.combine.runtimes()[0],
         upgrade: builds.previous.is_some(),
         rollback: rules.rollback,
         kms: kms::for_suite(file, builds, release(file, builds)),
         seed,
-        available: &Available::on_this_host(file.system, &builds.candidate, network),
     })?;
     if let SuiteSelection::Plans(selected) = &rules.suite {
         if let Some(one) = suite
@@ -289,7 +307,7 @@ fn check_trial_time(file: &CampaignFile) -> anyhow::Result<()> {
 fn random(
     file: &CampaignFile,
     binaries: &Programs,
-    network: &NetworkKind,
+    host: &HostSupport,
     seed: u64,
     spares: usize,
 ) -> anyhow::Result<Vec<GatePlan>> {
@@ -299,10 +317,8 @@ fn random(
         return Ok(random);
     }
     check_trial_time(file)?;
-    let host = HostCapabilities {
-        network: Some(network),
-        power: can_lose_power(),
-    };
+    file.combine.check_cluster_sizes()?;
+    let host = host.capabilities(file.combine.runtimes());
     let mut chooser = Chooser::new(file, binaries, host, seed, Shard::UNSHARDED);
     let mut coverage = Coverage::default();
     chooser.validate(&mut coverage)?;

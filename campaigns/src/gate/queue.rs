@@ -8,7 +8,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use keyquake_check::History;
-use keyquake_findings::{FindingOccurrence, shortened};
+use keyquake_findings::FindingOccurrence;
 use keyquake_judge::Verdict;
 use keyquake_plan::Programs;
 use keyquake_runner::StartFailure;
@@ -40,9 +40,6 @@ use crate::campaign::file::CampaignFile;
 use crate::campaign::nightly::TRIAL_OVERHEAD;
 use crate::findings::known::KnownFile;
 use crate::share::uploads::Uploads;
-
-/// The maximum length of a reason in a progress message, in characters.
-const REASON_MAX: usize = 200;
 
 pub struct GateTrial {
     scheduled: ScheduledTrial,
@@ -324,7 +321,7 @@ impl<'a> GateQueue<'a> {
         }
     }
 
-    /// Records a trial that failed before it had a run directory.
+    /// Records a trial that failed before any node was started.
     fn add_failure(&mut self, trial: &GateTrial, reason: String) {
         let ScheduledTrial { position, side, .. } = trial.scheduled;
         print_timestamped(format_args!("{} failed to run: {reason}", trial.name));
@@ -371,7 +368,7 @@ fn outcome(trial: &TrialRecord) -> String {
         });
     match &trial.note.failed {
         _ if !ids.is_empty() => format!("{verdict} ({})", ids.join(", ")),
-        Some(reason) => format!("{verdict}: {}", shortened(reason, REASON_MAX)),
+        Some(reason) => format!("{verdict}: {reason}"),
         None => verdict,
     }
 }
@@ -442,6 +439,13 @@ impl TrialQueue for GateQueue<'_> {
             .run
             .as_ref()
             .is_ok_and(|run| run.judgement.verdict == Verdict::Violated);
+        if let Err(error) = &finished.run
+            && error.is_setup_failure()
+        {
+            // Neither build has run, so this is no sample that a comparison could use.
+            error.folder.iter().for_each(|dir| discard(dir));
+            return (Err(error.to_string()), None, None);
+        }
         let failure = finished
             .run
             .as_ref()

@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::campaign::build_change::BuildChange;
 use crate::campaign::file::CampaignFile;
-use crate::gate::identity::BuildIdentity;
+use crate::gate::identity::{BuildIdentity, image};
 
 const BUILDS: &str = ".builds";
 const LAST: &str = "last";
@@ -168,7 +168,9 @@ impl KeptBuilds {
         for ((release, source), part) in self.programs.all().zip(&self.identity.parts) {
             let digest = part.split_once('=').map_or(&**part, |(_, digest)| digest);
             let kept = match source {
-                ImageSource::Named(_) => KeptSource::Image(digest.to_owned()),
+                ImageSource::Named(name) => KeptSource::Image(
+                    image(name).map_or_else(|| name.clone(), |image| image.id().to_owned()),
+                ),
                 ImageSource::Program(path) => {
                     // Keep the file name, because a multi-call binary depends on it.
                     let dir = PathBuf::from(digest.replace(':', "-"));

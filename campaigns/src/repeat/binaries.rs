@@ -36,15 +36,8 @@ pub fn binaries_of(run: &RunInfo, cluster: &ClusterPlan) -> anyhow::Result<Progr
             binaries.add(Some(release), ImageSource::Program(path.to_owned()));
         }
     }
-    for image in &run.images {
-        // An image that was built from a binary, or from keyquake itself, is rebuilt.
-        if !run
-            .binaries
-            .iter()
-            .any(|binary| binary.releases.contains(&image.release))
-        {
-            binaries.add(Some(&image.release), ImageSource::Named(image.id.clone()));
-        }
+    for image in run.given_images() {
+        binaries.add(Some(&image.release), ImageSource::Named(image.id.clone()));
     }
     Ok(binaries)
 }

@@ -41,8 +41,8 @@ impl Session {
         time: Duration,
     ) -> anyhow::Result<Session> {
         let dir_spec = (WORK_DIR, "replay, shrink or bisect");
-        // An emulated VM has its own network and disks.
-        let network = if exact {
+        // An emulated VM has its own network and disks, and containers get them from the engine.
+        let network = if exact || !subject.plan.cluster.runtime.is_process() {
             NetworkMode::Loopback
         } else {
             subject.plan.cluster.network

@@ -37,15 +37,14 @@ pub fn read_trial(run_dir: &RunDir) -> anyhow::Result<Option<TrialRecord>> {
     }
     let run = run_dir.read_run()?;
     let plan = Plan::parse(&run_dir.read_plan()?)?;
-    let phases = run.phases.into_iter().map(|one| (one.name, one.ms));
+    let phases = run.phases.iter().map(|one| (one.name.clone(), one.ms));
     let binaries = run
         .binaries
         .iter()
         .map(|one| format!("{} {}", one.releases.join("+"), one.digest));
     let images = run
-        .images
-        .iter()
-        .map(|one| format!("{} {}", one.release, one.id));
+        .given_images()
+        .map(|one| format!("{} {}", one.release, one.identity()));
     let recorded = check_result
         .as_ref()
         .and_then(|_| RecordedRun::read_timeline(&run_dir.history()).ok());
@@ -82,7 +81,7 @@ pub fn read_trial(run_dir: &RunDir) -> anyhow::Result<Option<TrialRecord>> {
         id: run_dir.id().to_owned(),
         started: run.started,
         machine: run.host.kind(),
-        system: run.system,
+        system: run.system.clone(),
         builds: binaries.chain(images).collect(),
         verdict: check_ref.map(|check_result| check_result.verdict),
         inconclusive_reason: check_ref.and_then(inconclusive_reason),

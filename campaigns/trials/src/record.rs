@@ -14,7 +14,8 @@ use crate::features::Features;
 use crate::shard::Shard;
 use crate::situations::SituationCount;
 
-const NOTE: &str = "trial.json";
+/// The file in a run directory that holds the [`TrialNote`].
+pub const TRIAL_NOTE: &str = "trial.json";
 const NOTE_FORMAT: u32 = 1;
 
 /// The metadata that a campaign adds to the files of a run.
@@ -83,14 +84,14 @@ impl Default for TrialNote {
 
 impl TrialNote {
     pub fn write(&self, dir: &Path) -> anyhow::Result<()> {
-        let path = dir.join(NOTE);
+        let path = dir.join(TRIAL_NOTE);
         let text = serde_json::to_string_pretty(self)? + "\n";
         fs::write(&path, text).with_context(|| format!("failed to write {}", path.display()))
     }
 
     /// Reads the campaign metadata from a run directory, if it has any.
     pub fn read(dir: &Path) -> Option<TrialNote> {
-        let text = fs::read(dir.join(NOTE)).ok()?;
+        let text = fs::read(dir.join(TRIAL_NOTE)).ok()?;
         serde_json::from_slice(&text).ok()
     }
 }
@@ -213,6 +214,16 @@ impl TrialRecord {
     pub fn failure(&self) -> &str {
         let reason = self.note.failed.as_deref();
         reason.unwrap_or("the run has no verdict")
+    }
+
+    /// Returns whether the trial has neither a verdict nor a finding.
+    pub fn failed_to_run(&self) -> bool {
+        self.verdict.is_none() && self.occurrences.is_empty()
+    }
+
+    /// Returns whether the trial counts toward the rates of findings.
+    pub fn is_rated(&self) -> bool {
+        self.note.counts && !self.failed_to_run()
     }
 
     /// Returns whether the trial is valid or violated.

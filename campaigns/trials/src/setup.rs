@@ -4,13 +4,34 @@
 use std::path::Path;
 
 use keyquake_cluster::{NetworkMode, allow_own_networks, enter_own_mounts};
-use keyquake_plan::Programs;
-use keyquake_runner::{RunOptions, unmeasured_load};
+use keyquake_plan::{Programs, RuntimeName};
+use keyquake_runner::{HostSupport, RunOptions, unmeasured_load};
 use keyquake_terminal as terminal;
 
 use super::progress::{TrialProgress, warn};
 use super::runner;
 use super::work_dir::WorkDir;
+
+/// Returns the network mode for trials in these runtimes.
+///
+/// Containers get their network from the engine. Preparing network namespaces would move an unprivileged keyquake into
+/// a user namespace, from which it cannot inspect their processes.
+pub fn network_mode(runtimes: &[RuntimeName]) -> NetworkMode {
+    if runtimes.contains(&RuntimeName::Process) {
+        NetworkMode::Auto
+    } else {
+        NetworkMode::Loopback
+    }
+}
+
+/// Returns what this host offers to trials in these runtimes, without creating anything. Call this before starting any
+/// thread.
+pub fn host_support(runtimes: &[RuntimeName]) -> anyhow::Result<HostSupport> {
+    Ok(HostSupport {
+        network: allow_own_networks(network_mode(runtimes))?,
+        is_elsewhere: runner::installed().is_some(),
+    })
+}
 
 pub struct TrialSetup {
     pub work_dir: WorkDir,
@@ -44,7 +65,7 @@ impl TrialSetup {
     /// Enters a mount namespace if the trials mount disks, and installs a Ctrl-C handler that prints `then` and stops
     /// the trials. Threads may be started afterwards.
     pub fn prepare(&mut self, mounts_disks: bool, then: &'static str) -> anyhow::Result<()> {
-        if mounts_disks {
+        if mounts_disks && self.options.elsewhere.is_none() {
             enter_own_mounts()?;
         }
         self.options.stop = terminal::stop_token(then)?;

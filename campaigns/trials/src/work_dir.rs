@@ -6,6 +6,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow};
+use keyquake_cluster::HealReport;
 use keyquake_results::{RunDir, Runs};
 use keyquake_runner::with_causes;
 use nix::errno::Errno;
@@ -15,6 +16,8 @@ use super::progress::{note, warn};
 
 /// The file name of the ledger in a work directory.
 const LEDGER: &str = "ledger.redb";
+/// The subdirectory of a work directory that holds the running trials.
+const RUNNING: &str = "now";
 
 /// A locked work directory.
 pub struct WorkDir {
@@ -53,7 +56,7 @@ impl WorkDir {
 
     /// Returns the directory in which trials are stored while they run.
     pub fn results(&self) -> PathBuf {
-        self.root.join("now")
+        self.root.join(RUNNING)
     }
 
     /// Cleans up at the end of a command. A failure is only a warning, because the next invocation cleans up again.
@@ -83,9 +86,30 @@ pub fn keep(run: &Path, results: &Path) -> anyhow::Result<RunDir> {
     stored.with_context(|| format!("failed to store a run in {}", results.display()))
 }
 
-/// Heals any faults left behind by dead runs in this results directory, and prints a report.
+/// Cleans up after the dead runs in this results directory, including the trials of killed campaigns, gates and other
+/// commands.
+pub fn heal(results: &Path) -> anyhow::Result<HealReport> {
+    let mut report = keyquake_runner::heal(results)?;
+    let entries = fs::read_dir(results).into_iter().flatten().flatten();
+    for work_dir in entries.filter(|entry| entry.file_name().as_encoded_bytes().starts_with(b".")) {
+        let running = work_dir.path().join(RUNNING);
+        if running.is_dir() {
+            let HealReport {
+                dead,
+                live,
+                left_alone,
+            } = keyquake_runner::heal(&running)?;
+            report.dead.extend(dead);
+            report.live.extend(live);
+            report.left_alone.extend(left_alone);
+        }
+    }
+    Ok(report)
+}
+
+/// Calls [`heal`], and prints its report unless there was nothing to do.
 pub fn heal_dead_runs(results: &Path) -> anyhow::Result<()> {
-    let report = keyquake_runner::heal(results)?;
+    let report = heal(results)?;
     if !report.is_empty() {
         note(report.to_string().trim_end());
     }

@@ -9,39 +9,41 @@ mod failure;
 mod mounts;
 mod pattern;
 mod power;
+mod recover;
 mod steps;
 mod sync_calls;
 
 use std::fs;
-use std::io::{self, ErrorKind};
+use std::io;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 pub use ballast::{Disk, DiskFill};
 pub use failure::{DiskFailure, FailureKind};
 pub use forgetful_disk::{FileSystem, Loss, Lost};
+pub use mounts::{MountCall, Mounter, OwnMounts, mounts_of_run};
 pub use pattern::ends_with as path_ends_with;
+pub use recover::recover_disks;
 pub use steps::{DiskStep, FileEvent, HeldStep, StepPattern};
 pub use sync_calls::SyncCalls;
 
 use self::ballast::refused;
 use self::power::Power;
 use crate::journal::{Journal, JournalError, Undo, UndoId};
+use crate::spec::node_name;
 
 /// The subdirectory of the run directory that holds the mounts.
 const DISKS: &str = "disks";
 
 #[derive(Debug, thiserror::Error)]
 pub enum DiskError {
-    #[error(
-        "failed to mount a node's disk at {}: {source}; mounting requires root (or unprivileged user namespaces, if \
-         nodes run as processes), and the power-loss fault and `file` triggers also require /dev/fuse; to run without \
-         mounts, remove power-loss, `file` triggers, `disk` and full-disk from the plan",
-        path.display()
-    )]
-    Mount { path: PathBuf, source: io::Error },
+    #[error("failed to mount a node's disk at {}: {source}; {remedy}", path.display())]
+    Mount {
+        path: PathBuf,
+        source: io::Error,
+        remedy: &'static str,
+    },
     #[error("failed to {what} {}: {source}", path.display())]
     Io {
         what: &'static str,
@@ -74,6 +76,13 @@ pub struct DiskKind {
     pub has_power: bool,
 }
 
+impl DiskKind {
+    /// Returns whether the nodes get dedicated disks at all.
+    pub fn is_mounted(self) -> bool {
+        self.bytes.is_some() || self.has_power
+    }
+}
+
 /// The directories of a node that are stored on its disk.
 #[derive(Clone, Debug)]
 pub struct NodeDirs {
@@ -84,9 +93,27 @@ pub struct NodeDirs {
     pub keys: PathBuf,
 }
 
+impl NodeDirs {
+    /// Returns the directories of a node of the run in `run_dir`.
+    pub fn in_run(run_dir: &Path, node: &str) -> NodeDirs {
+        let data = run_dir.join("nodes").join(node);
+        NodeDirs {
+            node: node.to_owned(),
+            keys: data.with_extension("keys"),
+            data,
+        }
+    }
+
+    /// Returns the name and mount point of each directory on the node's disk.
+    pub fn parts(&self) -> [(&'static str, &Path); 2] {
+        [("data", &self.data), ("keys", &self.keys)]
+    }
+}
+
 /// The disks of a run, one per node, in node order.
 pub struct Disks {
-    folder: PathBuf,
+    run_dir: PathBuf,
+    mounter: Arc<dyn Mounter>,
     marker: String,
     nodes: Vec<(NodeDirs, Disk, Option<Arc<Power>>)>,
     /// The disks' entry in the heal journal, or `None` once they have been removed.
@@ -94,49 +121,72 @@ pub struct Disks {
 }
 
 impl Disks {
-    /// Mounts a disk for each node under the run directory `dir`. The undo entry is written first, and all disks
-    /// are removed again on error. Blocks on disk I/O.
+    /// Mounts a disk for each of the first `nodes` nodes of the run in `run_dir`. The undo entry is written first, and
+    /// all disks are removed again on error. Blocks on disk I/O.
     pub fn make(
         journal: &Journal,
-        dir: &Path,
-        nodes: Vec<NodeDirs>,
+        mounter: Arc<dyn Mounter>,
+        run_dir: &Path,
+        nodes: u16,
         kind: DiskKind,
     ) -> Result<Disks, DiskError> {
-        let dir = dir.join(DISKS);
         let undo = journal.record(Undo::Disks {
-            folder: dir.clone(),
+            folder: run_dir.join(DISKS),
         })?;
-        let disk = |node: NodeDirs| {
-            let disk = Disk {
-                root: dir.join(&node.node),
-                data: node.data.clone(),
-            };
-            (node, disk, None)
-        };
         let mut disks = Disks {
-            nodes: nodes.into_iter().map(disk).collect(),
+            run_dir: run_dir.to_owned(),
+            mounter,
             marker: journal.marker().to_owned(),
+            nodes: Vec::new(),
             undo: Mutex::new(Some(undo)),
-            folder: dir,
         };
-        let marker = &disks.marker;
-        let mounted = disks.nodes.iter_mut().try_for_each(|(node, disk, power)| {
-            let mounting = mount_one(marker, node, disk, kind);
-            let mounted = mounting.map_err(|(path, source)| DiskError::Mount { path, source })?;
-            *power = mounted.map(Arc::new);
-            Ok(())
-        });
-        match mounted {
-            Ok(()) => Ok(disks),
-            Err(error) => {
-                // If the cleanup fails too, the undo entry stays in the journal.
-                if remove(&disks.folder, &disks.marker).is_ok() {
-                    journal.done(undo)?;
-                    *disks.undo() = None;
-                }
-                Err(error)
-            }
+        if let Err(error) = (0..nodes).try_for_each(|node| disks.add(&node_name(node), kind)) {
+            // If the cleanup fails too, the undo entry stays in the journal.
+            let _ = disks.clear(journal);
+            return Err(error);
         }
+        Ok(disks)
+    }
+
+    fn add(&mut self, node: &str, kind: DiskKind) -> Result<(), DiskError> {
+        let dirs = NodeDirs::in_run(&self.run_dir, node);
+        let root = self.run_dir.join(DISKS).join(node);
+        let failed = |path: &Path| {
+            let (path, remedy) = (path.to_owned(), self.mounter.remedy());
+            move |source| DiskError::Mount {
+                path,
+                source,
+                remedy,
+            }
+        };
+        fs::create_dir_all(&root).map_err(refused("create", &root))?;
+        let source = mounts::source(&self.marker);
+        if let Some(bytes) = kind.bytes {
+            let source = source.clone();
+            let mounted = self
+                .mounter
+                .call(MountCall::Memory { source, bytes }, &root);
+            mounted.map_err(failed(&root))?;
+        }
+        let names = dirs.parts().map(|(name, _)| name);
+        let turn_on = || Power::turn_on(self.mounter.clone(), &source, &root, &names).map(Arc::new);
+        let power = kind.has_power.then(turn_on).transpose();
+        let power = power.map_err(failed(&root))?;
+        for (name, seen) in dirs.parts() {
+            let from = match &power {
+                Some(power) => power.seen(name),
+                None => root.join(name),
+            };
+            let created = fs::create_dir_all(seen)
+                .and_then(|()| fs::create_dir_all(&from))
+                .and_then(|()| fs::set_permissions(&from, fs::metadata(seen)?.permissions()));
+            created.map_err(refused("create", seen))?;
+            let mounted = self.mounter.call(MountCall::Bind { from }, seen);
+            mounted.map_err(failed(seen))?;
+        }
+        let data = dirs.data.clone();
+        self.nodes.push((dirs, Disk { root, data }, power));
+        Ok(())
     }
 
     pub fn of(&self, node: u16) -> Option<&Disk> {
@@ -150,12 +200,16 @@ impl Disks {
         let power = self.power(node)?;
         let (dirs, disk, _) = &self.nodes[usize::from(node)];
         let failed = refused("cut the power of", &disk.root);
-        for (_, seen) in parts(dirs) {
-            mounts::unmount(seen).map_err(&failed)?;
+        for (_, seen) in dirs.parts() {
+            self.mounter
+                .call(MountCall::Detach, seen)
+                .map_err(&failed)?;
         }
         let lost = power.cut(loss);
-        for (name, seen) in parts(dirs) {
-            mounts::bind(&power.seen(name), seen).map_err(&failed)?;
+        for (name, seen) in dirs.parts() {
+            let from = power.seen(name);
+            let mounted = self.mounter.call(MountCall::Bind { from }, seen);
+            mounted.map_err(&failed)?;
         }
         lost.map_err(failed)
     }
@@ -204,15 +258,13 @@ impl Disks {
         power.map_or_else(|_| Vec::new(), |power| steps::done(&power.steps))
     }
 
-    /// Intercepts the `sync` and `syncfs` calls of a node, which Linux does not forward to FUSE. `command` is the
-    /// command that is about to start the node. Returns `None` if the disk does not support power loss.
-    pub fn sync_calls(&self, node: &str, command: &mut Command) -> io::Result<Option<SyncCalls>> {
-        let mut nodes = self.nodes.iter();
-        let power = nodes.find_map(|(dirs, _, power)| power.as_ref().filter(|_| dirs.node == node));
-        power.map(|power| SyncCalls::of(command, power)).transpose()
+    /// Returns the handler for the `sync` and `syncfs` calls of a node, which Linux does not forward to FUSE. Returns
+    /// `None` if the disk does not support power loss.
+    pub fn sync_calls(&self, node: u16) -> Option<SyncCalls> {
+        self.power(node).ok().map(SyncCalls::of)
     }
 
-    fn power(&self, node: u16) -> Result<&Power, DiskError> {
+    fn power(&self, node: u16) -> Result<&Arc<Power>, DiskError> {
         match self.nodes.get(usize::from(node)) {
             Some((_, _, Some(power))) => Ok(power),
             Some((dirs, _, None)) => Err(DiskError::NoPower(dirs.node.clone())),
@@ -233,127 +285,40 @@ impl Disks {
         let Some(id) = *undo else {
             return Ok(());
         };
-        for (node, disk, power) in &self.nodes {
-            for (_, seen) in parts(node) {
-                match mounts::unmount(seen) {
-                    Err(error) if error.raw_os_error() != Some(libc::EINVAL) => {
-                        return Err(refused("unmount", seen)(error));
-                    }
-                    // `EINVAL` means that the directory is not mounted.
-                    _ => {}
-                }
-            }
-            if let Some(power) = power {
-                power.turn_off();
-            }
-            for (name, seen) in parts(node) {
-                let kept = match power {
-                    Some(power) => power.files(name),
-                    None => disk.root.join(name),
-                };
-                // A rename is enough if both paths are on the same file system.
-                if fs::rename(&kept, seen).is_err() {
-                    copy(&kept, seen).map_err(refused("copy the files of a disk back to", seen))?;
-                }
-            }
-            // A run without keys should have no key directory, so remove it if it is empty.
-            let _ = fs::remove_dir(&node.keys);
-        }
-        remove(&self.folder, &self.marker).map_err(refused("remove", &self.folder))?;
-        // Disks that are backed by the run directory rather than a tmpfs leave empty directories behind.
-        let _ = fs::remove_dir_all(&self.folder);
+        self.recover()?;
         journal.done(id)?;
         *undo = None;
         Ok(())
     }
+
+    fn recover(&self) -> Result<Vec<String>, DiskError> {
+        for (dirs, _, power) in &self.nodes {
+            for (_, seen) in dirs.parts() {
+                // Unlike the aborting unmount of the recovery, this lets the kernel write back memory-mapped files.
+                let _ = self.mounter.call(MountCall::Detach, seen);
+            }
+            power.iter().for_each(|power| power.turn_off());
+        }
+        recover(&self.run_dir, &self.marker, &*self.mounter)
+    }
 }
 
 impl Drop for Disks {
-    /// Unmounts the disks of a run that did not call [`Disks::clear`]. Their files are lost.
+    /// Removes the disks of a run that did not call [`Disks::clear`].
     fn drop(&mut self) {
         if self.undo().is_some() {
-            let _ = remove(&self.folder, &self.marker);
+            let _ = self.recover();
         }
     }
 }
 
-/// Returns the name and mount point of each directory on a node's disk.
-fn parts(node: &NodeDirs) -> [(&'static str, &Path); 2] {
-    [("data", &node.data), ("keys", &node.keys)]
-}
-
-fn mount_one(
+/// Calls [`recover_disks`] with the mounts that this process sees.
+pub(crate) fn recover(
+    run_dir: &Path,
     marker: &str,
-    node: &NodeDirs,
-    disk: &Disk,
-    kind: DiskKind,
-) -> Result<Option<Power>, (PathBuf, io::Error)> {
-    let at = |path: &Path| {
-        let path = path.to_owned();
-        move |error: io::Error| (path, error)
-    };
-    fs::create_dir_all(&disk.root).map_err(at(&disk.root))?;
-    if let Some(bytes) = kind.bytes {
-        mounts::in_memory(marker, &disk.root, bytes).map_err(at(&disk.root))?;
-    }
-    let names = parts(node).map(|(name, _)| name);
-    let power = if kind.has_power {
-        Some(Power::turn_on(&mounts::source(marker), &disk.root, &names))
-    } else {
-        None
-    };
-    let power = power.transpose().map_err(at(&disk.root))?;
-    for (name, seen) in parts(node) {
-        let inside = match &power {
-            Some(power) => power.seen(name),
-            None => disk.root.join(name),
-        };
-        let shown = || {
-            fs::create_dir_all(seen)?;
-            fs::create_dir_all(&inside)?;
-            fs::set_permissions(&inside, fs::metadata(seen)?.permissions())?;
-            mounts::bind(&inside, seen)
-        };
-        shown().map_err(at(seen))?;
-    }
-    Ok(power)
-}
-
-/// Recursively copies the contents of one directory into another.
-fn copy(from: &Path, to: &Path) -> io::Result<()> {
-    let entries = match fs::read_dir(from) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
-        entries => entries?,
-    };
-    for entry in entries {
-        let entry = entry?;
-        let target = to.join(entry.file_name());
-        let kind = entry.file_type()?;
-        if kind.is_dir() {
-            fs::create_dir_all(&target)?;
-            fs::set_permissions(&target, entry.metadata()?.permissions())?;
-            copy(&entry.path(), &target)?;
-        } else if kind.is_symlink() {
-            std::os::unix::fs::symlink(fs::read_link(entry.path())?, &target)?;
-        } else if kind.is_file() {
-            fs::copy(entry.path(), &target)?;
-        }
-    }
-    Ok(())
-}
-
-/// Unmounts the disks of the run with this marker that are visible in this process's mount namespace. Then removes
-/// their parent directory unless it contains other files. Returns the mount points that were unmounted.
-pub(crate) fn remove(dir: &Path, marker: &str) -> io::Result<Vec<PathBuf>> {
-    let mounted = mounts::of_run(marker)?;
-    for point in &mounted {
-        mounts::unmount(point)?;
-    }
-    if let Ok(entries) = fs::read_dir(dir) {
-        for entry in entries.flatten() {
-            let _ = fs::remove_dir(entry.path());
-        }
-        let _ = fs::remove_dir(dir);
-    }
-    Ok(mounted)
+    mounter: &dyn Mounter,
+) -> Result<Vec<String>, DiskError> {
+    let path = Path::new("/proc/self/mountinfo");
+    let mountinfo = fs::read_to_string(path).map_err(refused("read", path))?;
+    recover_disks(run_dir, &mounts_of_run(&mountinfo, marker), mounter)
 }

@@ -1,47 +1,95 @@
 //! Creates, finds and removes the mounts of a run.
 
-use std::fs;
+use std::fs::File;
 use std::io;
+use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 
+use forgetful_disk::{DEVICE, force_unmount, mount_device};
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
+use serde::{Deserialize, Serialize};
 
 /// The prefix of the source name of a run's mounts. It is followed by the run's marker.
 const PREFIX: &str = "keyquake-";
 
-pub(super) fn in_memory(marker: &str, at: &Path, bytes: u64) -> io::Result<()> {
-    let options = format!("size={bytes},mode=0755");
-    let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
-    let source = source(marker);
-    mount(
-        Some(source.as_str()),
-        at,
-        Some("tmpfs"),
-        flags,
-        Some(options.as_str()),
-    )?;
-    Ok(())
+/// A change to a mount point in keyquake's mount namespace.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum MountCall {
+    /// Mounts a tmpfs of this size, which belongs to the owner of the mount point.
+    Memory {
+        source: String,
+        bytes: u64,
+    },
+    /// Mounts a FUSE device, and returns it.
+    Fuse {
+        source: String,
+    },
+    Bind {
+        from: PathBuf,
+    },
+    /// Unmounts lazily. Open files stay readable.
+    Detach,
+    /// Unmounts, and fails all further requests to a FUSE file system, also through its other mounts.
+    Abort,
 }
 
-/// Bind-mounts a directory at `at`.
-pub(super) fn bind(dir: &Path, at: &Path) -> io::Result<()> {
-    let none = None::<&str>;
-    mount(Some(dir), at, none, MsFlags::MS_BIND, none)?;
-    Ok(())
+/// Changes the mounts that keyquake sees.
+pub trait Mounter: Send + Sync {
+    fn call(&self, call: MountCall, at: &Path) -> io::Result<Option<OwnedFd>>;
+
+    /// Returns what a user can do if mounting fails.
+    fn remedy(&self) -> &'static str;
 }
 
-/// Lazily unmounts `at`. Open files stay readable.
-pub(super) fn unmount(at: &Path) -> io::Result<()> {
-    umount2(at, MntFlags::MNT_DETACH | MntFlags::UMOUNT_NOFOLLOW)?;
-    Ok(())
+/// Mounts with the privileges of this process.
+pub struct OwnMounts;
+
+impl Mounter for OwnMounts {
+    fn call(&self, call: MountCall, at: &Path) -> io::Result<Option<OwnedFd>> {
+        call.execute(at, || File::options().read(true).write(true).open(DEVICE))
+    }
+
+    fn remedy(&self) -> &'static str {
+        "mounting requires root or unprivileged user namespaces, and power losses, disk faults and `file` triggers \
+         also require /dev/fuse; --runtime docker needs neither"
+    }
 }
 
-/// Returns the mount points of a run's file systems, newest first.
-pub(super) fn of_run(marker: &str) -> io::Result<Vec<PathBuf>> {
-    let mounts = fs::read_to_string("/proc/self/mountinfo")?;
-    let mut found = points(&mounts, &source(marker));
+impl MountCall {
+    /// Makes the system calls in the mount namespace of this process.
+    pub fn execute(
+        &self,
+        at: &Path,
+        open_fuse: impl FnOnce() -> io::Result<File>,
+    ) -> io::Result<Option<OwnedFd>> {
+        let none = None::<&str>;
+        match self {
+            Self::Memory { source, bytes } => {
+                let point = nix::sys::stat::stat(at)?;
+                let (uid, gid) = (point.st_uid, point.st_gid);
+                let options = format!("size={bytes},mode=0755,uid={uid},gid={gid}");
+                let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
+                mount(Some(&**source), at, Some("tmpfs"), flags, Some(&*options))?;
+            }
+            Self::Fuse { source } => {
+                let device = open_fuse()?;
+                mount_device(&device, source, at)?;
+                return Ok(Some(device.into()));
+            }
+            Self::Bind { from } => mount(Some(from), at, none, MsFlags::MS_BIND, none)?,
+            Self::Detach => umount2(at, MntFlags::MNT_DETACH | MntFlags::UMOUNT_NOFOLLOW)?,
+            Self::Abort => force_unmount(at)?,
+        }
+        Ok(None)
+    }
+}
+
+/// Returns the mount points of a run's file systems that the text of a `mountinfo` file lists, newest first.
+pub fn mounts_of_run(mountinfo: &str, marker: &str) -> Vec<PathBuf> {
+    let mut found = points(mountinfo, &source(marker));
     found.reverse();
-    Ok(found)
+    found
 }
 
 pub(super) fn source(marker: &str) -> String {

@@ -7,10 +7,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use forgetful_disk::{Disk, Loss, Lost, Mounted};
 
+use super::mounts::{MountCall, Mounter};
 use super::steps::DiskSteps;
 
 /// The subdirectory of a node's disk that holds the backing files.
-const FILES: &str = "files";
+pub(super) const FILES: &str = "files";
 /// The subdirectory that holds removed files until their removal is durable.
 const HELD: &str = "held";
 /// The subdirectory on which the FUSE file system is mounted.
@@ -20,6 +21,7 @@ pub(super) struct Power {
     disk: Disk,
     name: String,
     root: PathBuf,
+    mounter: Arc<dyn Mounter>,
     pub(super) steps: Arc<DiskSteps>,
     /// The FUSE mount, or `None` while the power is off.
     mounted: Mutex<Option<Mounted>>,
@@ -27,31 +29,42 @@ pub(super) struct Power {
 
 impl Power {
     /// Creates and mounts a disk under `root` that contains the directories `dirs`.
-    pub(super) fn turn_on(name: &str, root: &Path, dirs: &[&str]) -> io::Result<Self> {
+    pub(super) fn turn_on(
+        mounter: Arc<dyn Mounter>,
+        name: &str,
+        root: &Path,
+        dirs: &[&str],
+    ) -> io::Result<Self> {
         for dir in dirs {
             fs::create_dir_all(root.join(FILES).join(dir))?;
         }
         fs::create_dir_all(root.join(SEEN))?;
         let steps = Arc::<DiskSteps>::default();
         let disk = Disk::open(&root.join(FILES), root.join(HELD), steps.clone())?;
-        let mounted = disk.mount(name, &root.join(SEEN))?;
-        Ok(Self {
+        let mut power = Self {
             disk,
             name: name.to_owned(),
             root: root.to_owned(),
+            mounter,
             steps,
-            mounted: Mutex::new(Some(mounted)),
-        })
+            mounted: Mutex::default(),
+        };
+        power.mounted = Mutex::new(Some(power.mount()?));
+        Ok(power)
+    }
+
+    fn mount(&self) -> io::Result<Mounted> {
+        let (mounter, at) = (self.mounter.clone(), self.root.join(SEEN));
+        let source = self.name.clone();
+        let device = mounter.call(MountCall::Fuse { source }, &at)?;
+        let device = device.ok_or_else(|| io::Error::other("the FUSE device was not returned"))?;
+        let unmount = move || mounter.call(MountCall::Abort, &at).map(drop);
+        self.disk.serve(device, unmount)
     }
 
     /// Returns the path of a directory on the mounted disk.
     pub(super) fn seen(&self, dir: &str) -> PathBuf {
         self.root.join(SEEN).join(dir)
-    }
-
-    /// Returns the path of a directory's backing files.
-    pub(super) fn files(&self, dir: &str) -> PathBuf {
-        self.root.join(FILES).join(dir)
     }
 
     /// Cuts and restores the power. No process may be using the disk.
@@ -60,7 +73,7 @@ impl Power {
         let taken_away = mounted.take().map_or(Ok(()), Mounted::unmount);
         let lost = taken_away.and_then(|()| self.disk.lose_power(loss));
         // Remount even after an error. Otherwise the node would appear to have lost all its files.
-        *mounted = Some(self.disk.mount(&self.name, &self.root.join(SEEN))?);
+        *mounted = Some(self.mount()?);
         lost
     }
 

@@ -4,18 +4,17 @@
 use std::fs;
 use std::io;
 use std::mem::{size_of, zeroed};
-use std::os::fd::{AsRawFd as _, FromRawFd as _, OwnedFd, RawFd};
+use std::os::fd::{AsRawFd as _, OwnedFd, RawFd};
 use std::os::unix::fs::MetadataExt as _;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 use std::sync::{Arc, Weak};
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use nix::sys::socket::{
-    AddressFamily, ControlMessageOwned, MsgFlags, SockFlag, SockType, UnixAddr, recvmsg, socketpair,
-};
+use nix::sys::socket::{AddressFamily, SockFlag, SockType, socketpair};
 
 use super::power::Power;
+use crate::descriptors;
 
 /// The audit architecture to which the filter's system call numbers apply.
 #[cfg(target_arch = "x86_64")]
@@ -52,17 +51,47 @@ fn filter() -> [libc::sock_filter; 7] {
     ]
 }
 
-/// The sync interception for a node that is about to start.
+/// Handles the intercepted calls of one node.
+#[derive(Clone)]
 pub struct SyncCalls {
-    /// The socket on which the child sends its seccomp notification descriptor.
-    inbox: OwnedFd,
     power: Weak<Power>,
 }
 
+/// The socket on which a child process sends its seccomp notification descriptor.
+pub struct FilterInbox(OwnedFd);
+
+impl FilterInbox {
+    /// Returns the descriptor, or `None` if the kernel rejected the filter. The child must have been started.
+    pub fn listener(self) -> io::Result<Option<OwnedFd>> {
+        match descriptors::receive(&self.0) {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(None),
+            received => Ok(received?.1.pop()),
+        }
+    }
+}
+
 impl SyncCalls {
+    pub(super) fn of(power: &Arc<Power>) -> Self {
+        let power = Arc::downgrade(power);
+        Self { power }
+    }
+
+    /// Returns the filter as an array of `struct sock_filter`, for a process that is not a child of this one.
+    pub fn filter_bytes() -> Vec<u8> {
+        let bytes = |step: libc::sock_filter| {
+            [
+                &step.code.to_ne_bytes()[..],
+                &[step.jt, step.jf],
+                &step.k.to_ne_bytes(),
+            ]
+            .concat()
+        };
+        filter().map(bytes).concat()
+    }
+
     /// Makes the command install the filter before it executes.
-    pub(super) fn of(command: &mut Command, power: &Arc<Power>) -> io::Result<Self> {
-        let flags = SockFlag::SOCK_CLOEXEC;
+    pub fn install(command: &mut Command) -> io::Result<FilterInbox> {
+        let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
         let (inbox, outbox) = socketpair(AddressFamily::Unix, SockType::Datagram, None, flags)?;
         let mut filter = filter();
         let install = move || {
@@ -87,20 +116,21 @@ impl SyncCalls {
         };
         // SAFETY: the closure only makes system calls. It does not allocate or take locks.
         unsafe { command.pre_exec(install) };
-        let power = Arc::downgrade(power);
-        Ok(Self { inbox, power })
+        Ok(FilterInbox(inbox))
     }
 
-    /// Spawns a thread that handles the calls until the node's last process exits. The command must already have been
-    /// started. Returns `false` if the kernel rejected the filter.
-    pub fn respond(self) -> io::Result<bool> {
-        let Some(calls) = receive(&self.inbox)? else {
-            return Ok(false);
+    /// Spawns a thread that handles the calls from a filter's `listener` until its last process exits. Without a
+    /// listener, this passes `note` a line for the node's log.
+    pub fn respond(self, listener: Option<OwnedFd>, note: impl FnOnce(&str)) -> io::Result<()> {
+        let Some(calls) = listener else {
+            note(
+                "the kernel rejected the seccomp filter, so `sync` and `syncfs` will not make data durable",
+            );
+            return Ok(());
         };
-        let power = self.power;
         let thread = std::thread::Builder::new().name("sync-calls".into());
-        thread.spawn(move || while handle_next_call(&calls, &power).is_ok() {})?;
-        Ok(true)
+        thread.spawn(move || while handle_next_call(&calls, &self.power).is_ok() {})?;
+        Ok(())
     }
 }
 
@@ -132,25 +162,6 @@ fn send(socket: RawFd, descriptor: RawFd) -> io::Result<()> {
         -1 => Err(io::Error::last_os_error()),
         _ => Ok(()),
     }
-}
-
-/// Receives a descriptor, if one was sent.
-fn receive(socket: &OwnedFd) -> io::Result<Option<OwnedFd>> {
-    let mut byte = [0];
-    let mut parts = [io::IoSliceMut::new(&mut byte)];
-    let mut control = nix::cmsg_space!(RawFd);
-    let flags = MsgFlags::MSG_DONTWAIT | MsgFlags::MSG_CMSG_CLOEXEC;
-    let socket = socket.as_raw_fd();
-    let message = match recvmsg::<UnixAddr>(socket, &mut parts, Some(&mut control), flags) {
-        Err(nix::errno::Errno::EAGAIN) => return Ok(None),
-        message => message?,
-    };
-    let descriptor = message.cmsgs()?.find_map(|message| match message {
-        ControlMessageOwned::ScmRights(descriptors) => descriptors.first().copied(),
-        _ => None,
-    });
-    // SAFETY: the kernel has just created the descriptor for this process.
-    Ok(descriptor.map(|descriptor| unsafe { OwnedFd::from_raw_fd(descriptor) }))
 }
 
 /// Waits for the next call and handles it. An error means that the last process has exited.
@@ -211,11 +222,16 @@ fn handle_next_call(calls: &OwnedFd, power: &Weak<Power>) -> io::Result<()> {
 }
 
 /// Returns whether a call syncs this disk. `sync` always does, and `syncfs` does if its file is on the disk.
+///
+/// From inside a user namespace, the files of a container's process are hidden. Its call then counts, because ignoring
+/// it could blame a correct store for data loss.
 fn concerns(call: &libc::seccomp_notif, power: &Power) -> bool {
     if i64::from(call.data.nr) != libc::SYS_syncfs {
         return true;
     }
     let named = format!("/proc/{}/fd/{}", call.pid, call.data.args[0] as i32);
-    let device = |path: &std::path::Path| fs::metadata(path).ok().map(|metadata| metadata.dev());
-    device(named.as_ref()).is_some_and(|named| Some(named) == device(&power.seen("")))
+    match fs::metadata(named) {
+        Ok(file) => fs::metadata(power.seen("")).is_ok_and(|disk| disk.dev() == file.dev()),
+        Err(error) => error.kind() == io::ErrorKind::PermissionDenied,
+    }
 }

@@ -48,7 +48,7 @@ pub enum Undo {
         /// The cgroup directory, whose name ends with the run's marker.
         path: PathBuf,
     },
-    /// Unmounts the run's disks, which have the run's marker in their source name.
+    /// Unmounts the run's disks, which have the run's marker in their source name, and keeps their files.
     Disks { folder: PathBuf },
 }
 

@@ -44,6 +44,11 @@ impl Owner {
         })
     }
 
+    /// Returns whether the process is known to have exited.
+    pub fn is_dead(&self) -> bool {
+        Owner::this_process().is_ok_and(|here| self.state(&here) == OwnerState::Dead)
+    }
+
     pub(crate) fn state(&self, here: &Owner) -> OwnerState {
         if self.boot != here.boot {
             return OwnerState::Dead;

@@ -7,6 +7,7 @@
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
@@ -14,6 +15,9 @@ use nix::sys::wait::{WaitStatus, waitpid};
 use nix::unistd::{ForkResult, fork, getegid, geteuid};
 
 use super::{NetworkError, NetworkKind, NetworkMode, hub};
+
+/// How long a thread may take to disappear.
+const THREAD_EXIT: Duration = Duration::from_secs(1);
 
 /// The reason why this process could not enter its own namespaces.
 #[derive(Debug, thiserror::Error)]
@@ -30,7 +34,7 @@ pub enum EnterError {
     },
     #[error(
         "no permission to mount disks for the nodes: {detail}; run as root, enable unprivileged user namespaces \
-         ({hint}), or remove `disk` and full-disk from the plan"
+         ({hint}), or use --runtime docker"
     )]
     NoMounts { detail: String, hint: String },
     #[error(
@@ -71,10 +75,7 @@ pub fn allow_own_networks(mode: NetworkMode) -> Result<NetworkKind, EnterError> 
             why: "loopback was requested".into(),
         });
     }
-    let threads = fs::read_dir("/proc/self/task").map_or(1, |tasks| tasks.count());
-    if threads > 1 {
-        return Err(EnterError::Threads { threads });
-    }
+    check_single_thread()?;
     if let Err(refusal) = in_child(|| enter(Attempt::Trial)) {
         return match mode {
             NetworkMode::Auto => Ok(NetworkKind::Loopback { why: refusal.why() }),
@@ -101,10 +102,7 @@ pub fn enter_own_hub() -> Result<(), EnterError> {
 /// Moves this process into a new mount namespace, so that it can mount disks that disappear when it exits. Call this
 /// from `main`, after [`enter_own_network`] and before any thread is started.
 pub fn enter_own_mounts() -> Result<(), EnterError> {
-    let threads = fs::read_dir("/proc/self/task").map_or(1, |tasks| tasks.count());
-    if threads > 1 {
-        return Err(EnterError::Threads { threads });
-    }
+    check_single_thread()?;
     let refused = |detail| EnterError::NoMounts {
         detail,
         hint: blocking_setting(),
@@ -122,9 +120,42 @@ pub fn enter_own_mounts() -> Result<(), EnterError> {
 /// Returns whether nodes that run as processes can have disks that simulate power loss, which requires FUSE and
 /// permission to mount. Call this from `main`, after [`allow_own_networks`] and before any thread is started.
 pub fn can_lose_power() -> bool {
-    let fuse = File::options().read(true).write(true).open("/dev/fuse");
+    check_fuse().is_ok() && check_own_mounts().is_ok()
+}
+
+/// Fails if this user cannot open the FUSE device.
+pub fn check_fuse() -> io::Result<()> {
+    let opened = File::options()
+        .read(true)
+        .write(true)
+        .open(forgetful_disk::DEVICE);
+    opened.map(drop)
+}
+
+/// Returns the reason why [`enter_own_mounts`] would fail. A process with several threads cannot test that, and finds
+/// out when it mounts.
+pub fn check_own_mounts() -> Result<(), String> {
+    if thread_count() > 1 {
+        return Ok(());
+    }
     let mounts = || enter_own_mounts().map_err(|error| Refusal::other(error.to_string()));
-    fuse.is_ok() && in_child(mounts).is_ok()
+    in_child(mounts).map_err(|refusal| refusal.detail)
+}
+
+fn thread_count() -> usize {
+    fs::read_dir("/proc/self/task").map_or(1, |tasks| tasks.count())
+}
+
+fn check_single_thread() -> Result<(), EnterError> {
+    // The kernel still lists a thread for a moment after it has been joined.
+    let deadline = Instant::now() + THREAD_EXIT;
+    loop {
+        match thread_count() {
+            ..=1 => return Ok(()),
+            threads if Instant::now() > deadline => return Err(EnterError::Threads { threads }),
+            _ => std::thread::sleep(Duration::from_millis(1)),
+        }
+    }
 }
 
 /// The reason why a setup step failed.

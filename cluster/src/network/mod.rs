@@ -26,14 +26,15 @@ use crate::responses::{ResponseCounts, WithheldResponses};
 use crate::spec::node_name;
 pub use endpoint::Endpoint;
 pub use enter::{
-    EnterError, allow_own_networks, can_lose_power, enter_own_hub, enter_own_mounts,
-    enter_own_network,
+    EnterError, allow_own_networks, can_lose_power, check_fuse, check_own_mounts, enter_own_hub,
+    enter_own_mounts, enter_own_network,
 };
 pub use measure::{LinkFigures, LinkProbes};
 use namespaces::Namespaces;
 pub use netlink::Mac;
 pub(crate) use private::PrivateNetwork;
 pub use probe::{Burst, ProbeArrival, ProbeSocket, Prober, probe};
+pub use switched::switch_device_for_clients;
 
 /// The kind of network that the user requested.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -200,7 +201,7 @@ pub trait Links: Send + Sync {
     /// Returns the switch that carries all packets between the nodes, if there is one.
     fn switch(&self) -> Option<&PacketSwitch>;
 
-    /// Opens a new probe socket in each node's network on `port`, or on any free port if it is 0.
+    /// Opens a new probe socket at each end of the switch on `port`, or on any free port if it is 0.
     async fn probes(&self, port: u16) -> Result<Vec<Box<dyn Prober>>, NetworkError>;
 
     /// See [`Network::withhold_responses`].

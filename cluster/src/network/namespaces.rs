@@ -8,7 +8,6 @@
 //! If links need to drop or delay packets, traffic goes through a packet switch instead. The switch then also
 //! implements link cuts.
 
-use std::fs;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
@@ -233,18 +232,6 @@ impl NodeNamespace {
     }
 }
 
-/// Replaces BBR with Reno in the calling thread's network namespace, which inherits the host's congestion control.
-///
-/// BBR keeps sending at a link's limited bandwidth for seconds after the limit is lifted, so the store would appear not
-/// to recover. Reno is the only algorithm that every namespace may select.
-fn avoid_bbr() {
-    let setting = "/proc/sys/net/ipv4/tcp_congestion_control";
-    if fs::read_to_string(setting).is_ok_and(|name| name.starts_with("bbr")) {
-        // `/proc/sys` is read-only in most containers. That must not prevent the run.
-        let _ = fs::write(setting, "reno");
-    }
-}
-
 /// Connects all nodes and the hub through a packet switch, which takes over the traffic from the veth links.
 async fn start_switch(
     nodes: &[NodeNamespace],
@@ -261,10 +248,7 @@ async fn start_switch(
         let others = all.iter().copied().filter(|&other| other != own);
         let (port, netlink) = match nodes.get(index) {
             Some(node) => {
-                let port = inside::inside(node.descriptor.as_fd(), || {
-                    avoid_bbr();
-                    SwitchPort::open()
-                });
+                let port = inside::inside(node.descriptor.as_fd(), SwitchPort::open);
                 (port.and_then(|port| port), &node.end.netlink)
             }
             None => (SwitchPort::open(), hub),

@@ -4,7 +4,7 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 
 use rtnetlink::packet_route::neighbour::NeighbourState;
-use rtnetlink::packet_route::route::RouteScope;
+use rtnetlink::packet_route::route::{RouteAttribute, RouteMetric, RouteScope};
 use rtnetlink::{Handle, LinkUnspec, RouteMessageBuilder};
 use tokio::task::JoinHandle;
 
@@ -35,7 +35,17 @@ impl Netlink {
         index: u32,
         address: Ipv4Addr,
     ) -> Result<(), NetworkError> {
-        let request = self.handle.address().add(index, IpAddr::V4(address), 24);
+        self.add_subnet(index, address, 24).await
+    }
+
+    /// Adds an address with a prefix of `bits` bits.
+    pub(super) async fn add_subnet(
+        &self,
+        index: u32,
+        address: Ipv4Addr,
+        bits: u8,
+    ) -> Result<(), NetworkError> {
+        let request = self.handle.address().add(index, IpAddr::V4(address), bits);
         request
             .execute()
             .await
@@ -53,19 +63,24 @@ impl Netlink {
             .map_err(refused(|| format!("enable interface {index}")))
     }
 
-    /// Routes packets for `to` over an interface, with `own` as their source address.
+    /// Routes packets for `to` over an interface of the packet switch, with `own` as their source address.
+    ///
+    /// Connections on this route use Reno instead of the host's congestion control. BBR would keep sending at a link's
+    /// limited bandwidth for seconds after the limit is lifted, so the store would appear not to recover.
     pub(super) async fn add_route(
         &self,
         index: u32,
         to: Ipv4Addr,
         own: Ipv4Addr,
     ) -> Result<(), NetworkError> {
-        let route = RouteMessageBuilder::<Ipv4Addr>::new()
+        let mut route = RouteMessageBuilder::<Ipv4Addr>::new()
             .destination_prefix(to, 32)
             .output_interface(index)
             .pref_source(own)
             .scope(RouteScope::Link)
             .build();
+        let reno = RouteMetric::CcAlgo("reno".to_owned());
+        route.attributes.push(RouteAttribute::Metrics(vec![reno]));
         let request = self.handle.route().add(route);
         request
             .execute()

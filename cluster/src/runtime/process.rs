@@ -27,7 +27,7 @@ use super::log::NodeLog;
 use super::spawner::Spawner;
 use super::{EFFECT_SECONDS, Running, Runtime, RuntimeError, done_by};
 use crate::cgroup::{CgroupError, Group, Groups, NodeResources};
-use crate::disk::Disks;
+use crate::disk::{Disks, SyncCalls};
 use crate::journal::{NODE_VARIABLE, RUN_VARIABLE, Undo};
 use crate::network::Network;
 use crate::proc::{self, ThreadCensus};
@@ -206,18 +206,22 @@ impl Runtime for ProcessRuntime {
             .watch(&mut command)
             .map_err(io("start a watchdog for"))?;
         let disks = self.disks.as_ref();
-        let sync_calls = disks
-            .map(|disks| disks.sync_calls(&spec.id, &mut command))
+        let sync_calls = disks.and_then(|disks| disks.sync_calls(spec.index));
+        let inbox = sync_calls
+            .as_ref()
+            .map(|_| SyncCalls::install(&mut command));
+        let inbox = inbox
             .transpose()
             .map_err(io("intercept the sync calls of"))?;
         // Keep the binary open, because `/proc/<pid>/exe` may be unreadable.
         let opened = File::open(&binary).ok();
         let spawned = self.spawner.spawn(command).await;
         let mut child = spawned.map_err(|source| not_started(spec, binary, source))?;
-        if let Some(calls) = sync_calls.flatten()
-            && !calls.respond().map_err(io("intercept the sync calls of"))?
-        {
-            log.note("the kernel rejected the seccomp filter, so `sync` and `syncfs` will not make data durable");
+        if let Some((calls, inbox)) = sync_calls.zip(inbox) {
+            let responding = inbox
+                .listener()
+                .and_then(|listener| calls.respond(listener, |line| log.note(line)));
+            responding.map_err(io("intercept the sync calls of"))?;
         }
         let pid = child.id();
         log.note(&format!(

@@ -4,11 +4,12 @@ use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use keyquake_cluster::journal::Journal;
 use keyquake_cluster::{
-    DiskKind, Disks, FileSystem, Loss, NetworkMode, NodeDirs, enter_own_mounts, enter_own_network,
-    heal,
+    DiskKind, Disks, FileSystem, Loss, NetworkMode, OwnMounts, SyncCalls, enter_own_mounts,
+    enter_own_network, heal,
 };
 
 use crate::stage::{Fixture, block_on, launch_shell, open_tempdir, part, until};
@@ -24,15 +25,6 @@ fn enter() {
     enter_own_mounts().unwrap();
 }
 
-fn on_disk(dir: &Path) -> Vec<NodeDirs> {
-    let node = |name: &str| NodeDirs {
-        node: name.into(),
-        data: dir.join("nodes").join(name),
-        keys: dir.join("nodes").join(format!("{name}.keys")),
-    };
-    ["n1", "n2"].map(node).into()
-}
-
 fn mounted_in(dir: &Path) -> usize {
     let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap();
     mounts.matches(&*dir.to_string_lossy()).count()
@@ -42,7 +34,7 @@ pub fn full() {
     enter();
     let dir = tempfile::tempdir().unwrap();
     let journal = Journal::open(&dir.path().join("journal"), "test").unwrap();
-    let disks = Disks::make(&journal, dir.path(), on_disk(dir.path()), SMALL).unwrap();
+    let disks = Disks::make(&journal, Arc::new(OwnMounts), dir.path(), 2, SMALL).unwrap();
     let write = |name: &str| fs::write(dir.path().join("nodes").join(name), [7; 8192]);
     let disk = disks.of(0).unwrap();
     assert!(!disk.is_used() && disks.of(2).is_none());
@@ -79,7 +71,7 @@ pub fn copied_back() {
     enter();
     let dir = tempfile::tempdir().unwrap();
     let journal = Journal::open(&dir.path().join("journal"), "test").unwrap();
-    let disks = Disks::make(&journal, dir.path(), on_disk(dir.path()), SMALL).unwrap();
+    let disks = Disks::make(&journal, Arc::new(OwnMounts), dir.path(), 2, SMALL).unwrap();
     assert_eq!(mounted_in(dir.path()), 6);
     let data = dir.path().join("nodes/n1");
     fs::create_dir_all(data.join("raft/wal")).unwrap();
@@ -113,11 +105,12 @@ pub fn node() {
     });
 }
 
-/// Acts as keyquake, mounts disks in the host's namespace as in a run with Docker, and then dies.
+/// Acts as keyquake, mounts disks in the host's namespace, and then dies.
 pub fn part_disk_suite() {
     let dir = PathBuf::from(std::env::var("KEYQUAKE_TEST_DIR").unwrap());
     let journal = Journal::open(&dir.join("journal"), "test").unwrap();
-    let disks = Disks::make(&journal, &dir, on_disk(&dir), SMALL).unwrap();
+    let disks = Disks::make(&journal, Arc::new(OwnMounts), &dir, 2, SMALL).unwrap();
+    fs::write(dir.join("nodes/n1/notes"), "kept").unwrap();
     std::mem::forget(disks);
     nix::sys::signal::raise(nix::sys::signal::Signal::SIGKILL).unwrap();
 }
@@ -131,7 +124,10 @@ pub fn killed_suite() {
     assert_eq!(mounted_in(dir.path()), 6);
     let report = heal(&dir.path().join("journal"), &[]).unwrap();
     assert!(report.is_clean(), "{report}");
-    assert_eq!(report.dead[0].undone.len(), 6, "{report}");
+    // Six mounts, and the directory of the disks.
+    assert_eq!(report.dead[0].undone.len(), 7, "{report}");
+    let notes = fs::read_to_string(dir.path().join("nodes/n1/notes"));
+    assert_eq!(notes.unwrap(), "kept");
     assert_eq!(mounted_in(dir.path()), 0);
     assert!(!dir.path().join("disks").exists());
 }
@@ -143,7 +139,7 @@ pub fn refused() {
     }
     let dir = tempfile::tempdir().unwrap();
     let journal = Journal::open(&dir.path().join("journal"), "test").unwrap();
-    let result = Disks::make(&journal, dir.path(), on_disk(dir.path()), SMALL);
+    let result = Disks::make(&journal, Arc::new(OwnMounts), dir.path(), 2, SMALL);
     let error = result.err().unwrap().to_string();
     assert!(
         error.contains("failed to mount") && error.contains("requires root"),
@@ -162,7 +158,7 @@ pub fn in_use() {
         bytes: None,
         has_power: true,
     };
-    let disks = Disks::make(&journal, dir.path(), on_disk(dir.path()), kind).unwrap();
+    let disks = Disks::make(&journal, Arc::new(OwnMounts), dir.path(), 2, kind).unwrap();
     let notes = dir.path().join("nodes/n1/notes");
     fs::write(&notes, "written").unwrap();
     let open = File::open(&notes).unwrap();
@@ -182,7 +178,7 @@ pub fn power() {
             bytes,
             has_power: true,
         };
-        let disks = Disks::make(&journal, dir.path(), on_disk(dir.path()), kind).unwrap();
+        let disks = Disks::make(&journal, Arc::new(OwnMounts), dir.path(), 2, kind).unwrap();
         let data = dir.path().join("nodes/n1");
         for name in ["synced", "written"] {
             let file = File::create(data.join(name)).unwrap();
@@ -216,7 +212,7 @@ pub fn sync_calls() {
         bytes: None,
         has_power: true,
     };
-    let disks = Disks::make(&journal, dir.path(), on_disk(dir.path()), kind).unwrap();
+    let disks = Disks::make(&journal, Arc::new(OwnMounts), dir.path(), 2, kind).unwrap();
     let notes = dir.path().join("nodes/n1/notes");
     let other = dir.path().to_owned();
     for (synced, is_kept) in [(None, true), (Some(&notes), true), (Some(&other), false)] {
@@ -227,9 +223,14 @@ pub fn sync_calls() {
                 .iter()
                 .flat_map(|path| [OsStr::new("-f"), path.as_os_str()]),
         );
-        let calls = disks.sync_calls("n1", &mut command).unwrap().unwrap();
+        let inbox = SyncCalls::install(&mut command).unwrap();
         let mut child = command.spawn().unwrap();
-        assert!(calls.respond().unwrap());
+        let listener = inbox.listener().unwrap();
+        disks
+            .sync_calls(0)
+            .unwrap()
+            .respond(listener, |line| panic!("{line}"))
+            .unwrap();
         assert!(child.wait().unwrap().success());
         disks.cut_power(0, Loss::Unsynced).unwrap();
         assert_eq!(notes.exists(), is_kept, "{synced:?}");

@@ -5,6 +5,7 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
 use keyquake_cluster::{Impairment, LinkRule, Matrix, Network, NetworkKind, Wiring};
+use nix::sys::socket::{getsockopt, sockopt};
 
 use crate::stage::{block_on, enter_namespace};
 
@@ -81,14 +82,14 @@ pub fn refused() {
     });
 }
 
-/// On a host that uses BBR, checks that the nodes don't inherit it.
+/// Both ends of a connection use Reno, whatever the host's congestion control is.
 pub fn without_bbr() {
-    play(async |network, _| {
-        let setting = "/proc/sys/net/ipv4/tcp_congestion_control";
-        let is_writable = std::fs::File::options().write(true).open(setting).is_ok();
-        let name = network.inside(0, || std::fs::read_to_string(setting));
-        let name = name.unwrap().unwrap();
-        assert!(!is_writable || !name.starts_with("bbr"), "{name}");
+    play(async |network, kind| {
+        let (near, far) = connect(network, kind).unwrap();
+        for stream in [near, far] {
+            let name = getsockopt(&stream, sockopt::TcpCongestion).unwrap();
+            assert_eq!(name.to_string_lossy().trim_end_matches('\0'), "reno");
+        }
     });
 }
 

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use keyquake_cluster::journal::Journal;
 use keyquake_cluster::{
     Cluster, DiskKind, Disks, Groups, Launch, Network, NetworkKind, NetworkMode, NodeAddresses,
-    NodeDirs, NodeSpec, NodeStatus, ProcessRuntime, Wiring, enter_own_network, node_name,
+    NodeSpec, NodeStatus, OwnMounts, ProcessRuntime, Wiring, enter_own_network, node_name,
 };
 use libtest_mimic::{Arguments, Failed, Trial};
 use nix::sys::signal::Signal;
@@ -252,17 +252,11 @@ impl Fixture {
         launch: Launch,
         kind: DiskKind,
     ) -> Self {
-        let on_disk = |dir: &Path, index| NodeDirs {
-            node: node_name(index),
-            data: data_of(dir, index),
-            keys: data_of(dir, index).with_extension("keys"),
-        };
-        Self::with(network, nodes, launch, |journal, dir| {
-            let nodes = (0..nodes).map(|index| on_disk(dir, index)).collect();
-            Extras {
-                groups: None,
-                disks: Some(Arc::new(Disks::make(journal, dir, nodes, kind).unwrap())),
-            }
+        Self::with(network, nodes, launch, |journal, dir| Extras {
+            groups: None,
+            disks: Some(Arc::new(
+                Disks::make(journal, Arc::new(OwnMounts), dir, nodes, kind).unwrap(),
+            )),
         })
         .await
     }

@@ -1,9 +1,9 @@
 //! The client side of the agent protocol, used by keyquake.
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, IoSliceMut, Write};
+use std::io::{self, BufRead, BufReader, Write};
 use std::net::{Ipv4Addr, SocketAddr};
-use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
+use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::sync::Arc;
@@ -12,13 +12,12 @@ use std::time::Duration;
 use async_trait::async_trait;
 use keyquake_cluster::{
     Burst, ClockCommand, ClockState, LinkRule, Mac, ProbeArrival, Prober, ResponseCounts,
-    ThreadCensus, WithheldResponses,
+    ThreadCensus, WithheldResponses, descriptors,
 };
-use nix::cmsg_space;
 use nix::sys::signal::Signal;
-use nix::sys::socket::{ControlMessageOwned, MsgFlags, recvmsg};
 
 use super::{Request, Response};
+use crate::sockets::short_path;
 
 /// The request timeout. An agent normally responds immediately, but the host may be overloaded.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -29,6 +28,8 @@ pub(crate) struct Agent {
     socket: AgentSocket,
     pub(crate) mac: Mac,
     pub(crate) probe: AgentProbe,
+    /// The agent exits when this connection is closed.
+    _lifeline: Arc<UnixStream>,
 }
 
 /// A probe socket in the node's network.
@@ -40,8 +41,7 @@ pub(crate) struct AgentProbe {
 
 #[derive(Clone)]
 struct AgentSocket {
-    /// The directory of the socket. Socket paths are limited to 107 bytes and results directories can be deeply
-    /// nested, so the socket is reached through this descriptor.
+    /// The directory of the socket.
     folder: Arc<File>,
     node: Arc<str>,
 }
@@ -59,6 +59,7 @@ impl Agent {
                     agent: socket.clone(),
                     address: probe,
                 },
+                _lifeline: Arc::new(socket.request(&Request::Watch)?),
                 socket,
                 mac,
             }),
@@ -109,9 +110,16 @@ impl Agent {
         self.socket.execute(Request::Link { to, mac, rule }).await
     }
 
-    /// Signals every process of the node.
-    pub(crate) async fn signal(&self, signal: Signal) -> io::Result<()> {
-        self.socket.execute(Request::Signal(signal as i32)).await
+    /// Signals every process of the node. Returns `false` if it has none.
+    pub(crate) async fn signal(&self, signal: Signal) -> io::Result<bool> {
+        match self
+            .socket
+            .round_trip(Request::Signal(signal as i32))
+            .await?
+        {
+            Response::Signalled(had_process) => Ok(had_process),
+            other => Err(unexpected(&other)),
+        }
     }
 
     /// Changes the clocks of every process of the node.
@@ -182,9 +190,7 @@ impl AgentSocket {
 
     /// Sends a request and returns the stream from which to read the response.
     fn request(&self, request: &Request) -> io::Result<UnixStream> {
-        let descriptor = self.folder.as_raw_fd();
-        let path = format!("/proc/self/fd/{descriptor}/{}.sock", self.node);
-        let mut stream = UnixStream::connect(path)?;
+        let mut stream = UnixStream::connect(short_path(&self.folder, &self.node))?;
         stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
         stream.set_write_timeout(Some(RESPONSE_TIMEOUT))?;
         let mut text = serde_json::to_vec(request)?;
@@ -196,20 +202,9 @@ impl AgentSocket {
     /// Requests a device. Its descriptor arrives as ancillary data of the response.
     fn request_device(&self, others: Vec<Ipv4Addr>) -> io::Result<OwnedFd> {
         let stream = self.request(&Request::Device { others })?;
-        let mut text = [0; 1024];
-        let mut space = cmsg_space!(RawFd);
-        let mut parts = [IoSliceMut::new(&mut text)];
-        let flags = MsgFlags::MSG_CMSG_CLOEXEC;
-        let message = recvmsg::<()>(stream.as_raw_fd(), &mut parts, Some(&mut space), flags)?;
-        let device = message.cmsgs()?.find_map(|part| match part {
-            ControlMessageOwned::ScmRights(descriptors) => descriptors.first().copied(),
-            _ => None,
-        });
-        // SAFETY: the kernel has just created this descriptor for this process, and it has no other owner.
-        let device = device.map(|device| unsafe { OwnedFd::from_raw_fd(device) });
-        let length = message.bytes;
-        let response = parse_response(&String::from_utf8_lossy(&text[..length]))?;
-        device.ok_or_else(|| unexpected(&response))
+        let (text, mut devices) = descriptors::receive(&stream)?;
+        let response = parse_response(&String::from_utf8_lossy(&text))?;
+        devices.pop().ok_or_else(|| unexpected(&response))
     }
 }
 

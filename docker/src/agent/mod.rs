@@ -5,12 +5,15 @@
 //! manages threads (counting, stopping and resuming them), and changes clocks. As a result, keyquake needs only the
 //! Docker socket from the host, and nothing from a node's image.
 //!
-//! Requests and responses are JSON lines on a Unix socket in the run directory.
+//! Requests and responses are JSON lines on a Unix socket in the run directory. The agent exits with keyquake, so the
+//! nodes of a killed run do not keep running.
 
 mod client;
 mod server;
 
+use std::ffi::OsString;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::process::ExitCode;
 
 use keyquake_cluster::{
     Burst, ClockCommand, ClockState, LinkRule, Mac, ProbeArrival, ResponseCounts, ThreadCensus,
@@ -19,10 +22,37 @@ use keyquake_cluster::{
 use serde::{Deserialize, Serialize};
 
 pub(crate) use client::Agent;
-pub use server::main;
 
-/// The socket directory inside a pause container.
-pub(crate) const SOCKETS: &str = "/run/keyquake";
+use crate::helper::{self, Powers};
+use crate::labels::{HELPER, PROBE};
+
+/// Runs keyquake's process in one of its own containers: an agent, a helper or a probe.
+pub fn main(args: impl Iterator<Item = OsString>) -> ExitCode {
+    let args = Vec::from_iter(args.map(|arg| arg.to_string_lossy().into_owned()));
+    let result = match Vec::from_iter(args.iter().map(String::as_str))[..] {
+        // An agent signals every process that it can see, and the others change mounts.
+        _ if std::process::id() != 1 => Err(server::usage()),
+        [HELPER, socket] => helper::serve(socket),
+        [PROBE, mounts, fuse, switch] => {
+            let [mounts, fuse, switch] = [mounts, fuse, switch].map(|flag| flag == "true");
+            helper::self_test(Powers {
+                mounts,
+                fuse,
+                switch,
+            });
+            Ok(())
+        }
+        [node, ip, uid, gid] => server::serve(node, ip, uid, gid),
+        _ => Err(server::usage()),
+    };
+    result.map_or_else(
+        |error| {
+            eprintln!("keyquake agent: {error}");
+            ExitCode::from(4)
+        },
+        |()| ExitCode::SUCCESS,
+    )
+}
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -65,6 +95,8 @@ pub(crate) enum Request {
     /// Get the counts of withheld responses.
     Withheld,
     Census,
+    /// Exit once this connection closes, which also kills the node.
+    Watch,
     /// Send a signal to every process of the node.
     Signal(i32),
     /// Change the clocks of every process of the node.
@@ -86,7 +118,21 @@ pub(crate) enum Response {
     /// The port of the proxy.
     Proxy(u16),
     Withheld(ResponseCounts),
+    /// Whether the node had any process.
+    Signalled(bool),
     Census(ThreadCensus),
     Clocks(ClockState),
     Refused(String),
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refuses_to_run_outside_container() {
+        for args in ["n1 10.64.0.1 0 0", "probe false false false"] {
+            assert_eq!(main(args.split(' ').map(OsString::from)), ExitCode::from(4));
+        }
+    }
 }

@@ -1,57 +1,37 @@
 //! The server side of the agent protocol.
 
-use std::ffi::OsString;
 use std::fs;
-use std::io::{self, IoSlice};
+use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::fd::AsFd;
 use std::os::unix::fs::{PermissionsExt, chown};
-use std::process::ExitCode;
 use std::sync::Arc;
 
 use keyquake_cluster::{
     Endpoint, Mac, ProbeSocket, Prober, ResponseProxy, census_of_others, control_clocks_of_others,
+    descriptors,
 };
 use nix::errno::Errno;
 use nix::sys::signal::{SigHandler, Signal, kill, signal};
-use nix::sys::socket::{ControlMessage, MsgFlags, sendmsg};
-use nix::unistd::{Pid, getpid};
+use nix::unistd::Pid;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::Mutex;
 
-use super::{Request, Response, SOCKETS};
+use super::{Request, Response};
+use crate::sockets::SOCKETS;
 
 /// The name of the network interface in a container that is attached to a single network.
 const INTERFACE: &str = "eth0";
 
-/// Runs the agent with the arguments `NODE IP UID GID`. It runs until its container stops.
-pub fn main(args: impl Iterator<Item = OsString>) -> ExitCode {
-    match serve(args) {
-        Ok(never) => match never {},
-        Err(error) => {
-            eprintln!("keyquake agent: {error}");
-            ExitCode::from(4)
-        }
-    }
+pub(super) fn usage() -> io::Error {
+    io::Error::other(
+        "this internal command only runs as PID 1 of a container that keyquake has created",
+    )
 }
 
-fn serve(args: impl Iterator<Item = OsString>) -> io::Result<std::convert::Infallible> {
-    let usage = || {
-        io::Error::other(
-            "this internal command only runs as PID 1 of a pause container, with the arguments NODE IP UID GID",
-        )
-    };
-    let args = args
-        .map(|arg| arg.into_string().map_err(|_| usage()))
-        .collect::<Result<Vec<_>, _>>()?;
-    let [node, ip, uid, gid] = args.as_slice() else {
-        return Err(usage());
-    };
-    // The agent signals every process that it can see, so it must only see the node's processes.
-    if getpid() != Pid::from_raw(1) {
-        return Err(usage());
-    }
+/// Runs the agent until its container stops.
+pub(super) fn serve(node: &str, ip: &str, uid: &str, gid: &str) -> io::Result<()> {
     let ip: Ipv4Addr = ip.parse().map_err(|_| usage())?;
     let owner = (
         uid.parse().map_err(|_| usage())?,
@@ -109,6 +89,10 @@ async fn serve_connection(network: &NodeNetwork, stream: UnixStream) -> io::Resu
                 Ok(device) => (Response::Done, Some(device)),
                 Err(error) => (Response::Refused(error.to_string()), None),
             },
+            Ok(Request::Watch) => {
+                let _ = lines.next_line().await;
+                std::process::exit(0);
+            }
             Ok(request) => {
                 let response = network
                     .respond(request)
@@ -121,19 +105,10 @@ async fn serve_connection(network: &NodeNetwork, stream: UnixStream) -> io::Resu
         let mut text = serde_json::to_vec(&response)?;
         text.push(b'\n');
         match device {
-            Some(device) => send_with(write.as_ref(), &text, &device)?,
+            Some(device) => descriptors::send(write.as_ref(), &text, &[device.as_fd()])?,
             None => write.write_all(&text).await?,
         }
     }
-    Ok(())
-}
-
-/// Sends `text` with a descriptor attached. A single call is enough because the socket buffer is empty.
-fn send_with(stream: &UnixStream, text: &[u8], descriptor: &OwnedFd) -> io::Result<()> {
-    let descriptors = [descriptor.as_raw_fd()];
-    let control = [ControlMessage::ScmRights(&descriptors)];
-    let text = [IoSlice::new(text)];
-    sendmsg::<()>(stream.as_raw_fd(), &text, &control, MsgFlags::empty(), None)?;
     Ok(())
 }
 
@@ -191,41 +166,26 @@ impl NodeNetwork {
                 let counts = proxy.as_ref().ok_or_else(no_proxy)?.counts();
                 Ok(Response::Withheld(counts))
             }
-            Request::Device { .. } => Err(io::Error::other(
-                "the response to a device request must carry a file descriptor",
-            )),
+            Request::Device { .. } | Request::Watch => {
+                Err(io::Error::other("this request needs its connection"))
+            }
             Request::Census => Ok(Response::Census(census_of_others()?)),
             Request::Clocks(order) => {
                 let ordered = tokio::task::spawn_blocking(move || control_clocks_of_others(order));
                 Ok(Response::Clocks(ordered.await??))
             }
-            Request::Signal(number) => {
-                signal_others(Signal::try_from(number)?)?;
-                Ok(Response::Done)
-            }
+            // PID -1 stands for every process except this one, which means the node and all its children.
+            Request::Signal(number) => match kill(Pid::from_raw(-1), Signal::try_from(number)?) {
+                Ok(()) => Ok(Response::Signalled(true)),
+                Err(Errno::ESRCH) => Ok(Response::Signalled(false)),
+                Err(error) => Err(error.into()),
+            },
         }
     }
 }
 
 fn no_proxy() -> io::Error {
     io::Error::other("the node has no proxy")
-}
-
-/// Signals every process except this one, which means the node and all its children.
-fn signal_others(signal: Signal) -> io::Result<()> {
-    for entry in fs::read_dir("/proc")? {
-        let name = entry?.file_name();
-        let pid = name.to_str().and_then(|name| name.parse::<i32>().ok());
-        let Some(pid) = pid.filter(|pid| *pid != getpid().as_raw()) else {
-            continue;
-        };
-        match kill(Pid::from_raw(pid), signal) {
-            // `ESRCH` means that the process has just exited.
-            Ok(()) | Err(Errno::ESRCH) => {}
-            Err(error) => return Err(error.into()),
-        }
-    }
-    Ok(())
 }
 
 /// Parses a MAC address such as `02:42:0a:4d:00:01`.
@@ -248,12 +208,5 @@ mod tests {
         let mac = parse_mac("02:42:0a:4d:00:FE\n");
         assert_eq!(mac, Some([0x02, 0x42, 0x0a, 0x4d, 0, 0xfe]));
         assert_eq!(parse_mac("02:42"), None);
-    }
-
-    #[test]
-    fn refuses_to_run_outside_container() {
-        let args = ["n1", "10.64.0.1", "0", "0"].map(OsString::from);
-        let error = serve(args.into_iter()).unwrap_err().to_string();
-        assert!(error.contains("pause container"), "{error}");
     }
 }

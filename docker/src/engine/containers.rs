@@ -9,7 +9,7 @@ use bollard::container::LogOutput;
 use bollard::errors::Error;
 use bollard::models::{
     ContainerCreateBody, DeviceMapping, EndpointIpamConfig, EndpointSettings, HealthConfig,
-    HostConfig, Mount, MountType, NetworkingConfig,
+    HostConfig, Mount, MountBindOptions, MountType, NetworkingConfig,
 };
 use bollard::query_parameters::{
     AttachContainerOptions, CreateContainerOptions, KillContainerOptions, ListContainersOptions,
@@ -22,7 +22,7 @@ use super::{Engine, Limits, refused, status};
 use crate::error::DockerError;
 use crate::labels::{PAUSE, ROLE};
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct ContainerSpec {
     pub(crate) name: String,
     pub(crate) image: String,
@@ -32,18 +32,27 @@ pub(crate) struct ContainerSpec {
     /// The user as `uid:gid`, or `None` for root.
     pub(crate) user: Option<String>,
     pub(crate) labels: HashMap<String, String>,
-    /// Bind mounts, as pairs of a host directory and its path in the container.
+    /// Bind mounts, as pairs of a host directory and its path in the container. They exclude the mounts below them.
     pub(crate) bind_mounts: Vec<(PathBuf, PathBuf)>,
     pub(crate) namespaces: NamespaceSource,
     pub(crate) capabilities: Vec<String>,
     /// The paths of host devices to pass through.
     pub(crate) devices: Vec<String>,
+    /// Whether the container runs without AppArmor and seccomp profiles.
+    pub(crate) is_unconfined: bool,
+    /// Whether the engine removes the container once it has exited.
+    pub(crate) removes_itself: bool,
     pub(crate) limits: Limits,
 }
 
 /// Where a container gets its network and PID namespaces from.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) enum NamespaceSource {
+    /// New namespaces, without any network.
+    #[default]
+    NoNetwork,
+    /// A new PID namespace, and the network of another container or, with `None`, that of the host.
+    SharedNetwork(Option<String>),
     /// New namespaces, with a fixed address on a network.
     Network {
         name: String,
@@ -69,8 +78,20 @@ pub(crate) struct ContainerState {
 pub(crate) struct ListedContainer {
     pub(crate) id: String,
     pub(crate) name: String,
-    /// Whether this is a pause container, whose network and PID namespaces other containers share.
-    pub(crate) is_pause: bool,
+    pub(crate) labels: HashMap<String, String>,
+}
+
+impl ListedContainer {
+    /// Returns whether this is a pause container, whose network and PID namespaces other containers share.
+    pub(crate) fn is_pause(&self) -> bool {
+        self.labels.get(ROLE).is_some_and(|role| role == PAUSE)
+    }
+}
+
+/// Whose namespaces a running container shares, as `host`, `container:ID` or the name of a network.
+pub(crate) struct NamespaceModes {
+    pub(crate) network: String,
+    pub(crate) pid: String,
 }
 
 /// The output of a container, as chunks of bytes tagged with their stream name (`out` or `err`).
@@ -182,17 +203,19 @@ impl Engine {
         }))
     }
 
-    /// Returns the network mode of a running container, such as `bridge` or `host`. Returns `None` if the container
-    /// is unknown or stopped.
-    pub(crate) async fn network_mode(&self, id: &str) -> Result<Option<String>, DockerError> {
+    /// Returns `None` if the container is unknown or stopped.
+    pub(crate) async fn modes(&self, id: &str) -> Result<Option<NamespaceModes>, DockerError> {
         match self.docker.inspect_container(id, None).await {
             Ok(response) => {
                 let running = response
                     .state
                     .and_then(|state| state.running)
                     .unwrap_or(false);
-                let mode = response.host_config.and_then(|host| host.network_mode);
-                Ok(running.then(|| mode.unwrap_or_default()))
+                let host = response.host_config.unwrap_or_default();
+                Ok(running.then(|| NamespaceModes {
+                    network: host.network_mode.unwrap_or_default(),
+                    pid: host.pid_mode.unwrap_or_default(),
+                }))
             }
             Err(error) if status(&error) == Some(404) => Ok(None),
             Err(error) => Err(refused(|| format!("inspect the container {id}"))(error)),
@@ -215,7 +238,20 @@ impl Engine {
         Ok(output_chunks(attached.output))
     }
 
-    pub(crate) async fn last_output(&self, id: &str) -> Result<String, DockerError> {
+    /// Returns the error for the process `what` in a container, which did not get in touch with keyquake.
+    pub(crate) async fn no_response(&self, id: &str, what: &str, last: String) -> DockerError {
+        let output = self.last_output(id).await.unwrap_or_default();
+        DockerError::NoAgent {
+            what: what.to_owned(),
+            last,
+            words: match output.trim() {
+                "" => String::new(),
+                output => format!("; its last output was: {output}"),
+            },
+        }
+    }
+
+    async fn last_output(&self, id: &str) -> Result<String, DockerError> {
         let options = LogsOptions {
             stdout: true,
             stderr: true,
@@ -252,14 +288,10 @@ impl Engine {
             .filter_map(|container| {
                 let names = container.names.unwrap_or_default();
                 let name = names.first().map(|name| name.trim_start_matches('/'));
-                let role = container
-                    .labels
-                    .as_ref()
-                    .and_then(|labels| labels.get(ROLE));
                 Some(ListedContainer {
                     id: container.id?,
                     name: name.unwrap_or("?").to_owned(),
-                    is_pause: role.is_some_and(|role| role == PAUSE),
+                    labels: container.labels.unwrap_or_default(),
                 })
             })
             .collect())
@@ -303,6 +335,10 @@ fn body(spec: &ContainerSpec, engine: EngineFacts) -> ContainerCreateBody {
             typ: Some(MountType::BIND),
             source: Some(outside.display().to_string()),
             target: Some(inside.display().to_string()),
+            bind_options: Some(MountBindOptions {
+                non_recursive: Some(true),
+                ..Default::default()
+            }),
             ..Default::default()
         })
         .collect();
@@ -311,21 +347,30 @@ fn body(spec: &ContainerSpec, engine: EngineFacts) -> ContainerCreateBody {
         path_in_container: Some(path.clone()),
         cgroup_permissions: Some("rw".to_owned()),
     });
+    // SELinux would deny access to the run directory, which lacks the container label.
+    let mut security = Vec::from_iter(engine.selinux.then(|| "label=disable".to_owned()));
+    if spec.is_unconfined {
+        security.extend(["apparmor=unconfined", "seccomp=unconfined"].map(str::to_owned));
+    }
     let mut host = HostConfig {
         mounts: Some(mounts),
         devices: Some(devices.collect()),
         cap_add: Some(spec.capabilities.clone()),
         // Disable user remapping, so that the files that nodes write are owned by the user who runs keyquake.
         userns_mode: engine.remaps_users.then(|| "host".to_owned()),
-        // SELinux would deny access to the run directory, which lacks the container label, so disable labeling for this
-        // container.
-        security_opt: engine.selinux.then(|| vec!["label=disable".to_owned()]),
+        security_opt: (!security.is_empty()).then_some(security),
+        auto_remove: Some(spec.removes_itself),
         ..Default::default()
     };
     spec.limits.of_new(&mut host);
     let mut networking = None;
     let mut hostname = None;
     match &spec.namespaces {
+        NamespaceSource::NoNetwork => host.network_mode = Some("none".to_owned()),
+        NamespaceSource::SharedNetwork(None) => host.network_mode = Some("host".to_owned()),
+        NamespaceSource::SharedNetwork(Some(id)) => {
+            host.network_mode = Some(format!("container:{id}"))
+        }
         NamespaceSource::Container(id) => {
             host.network_mode = Some(format!("container:{id}"));
             host.pid_mode = Some(format!("container:{id}"));
@@ -386,14 +431,9 @@ mod tests {
             name: name.into(),
             image: "sha256:ab".into(),
             command: ["/tini", "--", "/app", "--port"].map(str::to_owned).into(),
-            env: Vec::new(),
-            user: None,
-            labels: HashMap::new(),
             bind_mounts: vec![("/r".into(), "/r".into())],
             namespaces: NamespaceSource::Container("p1".into()),
-            capabilities: Vec::new(),
-            devices: Vec::new(),
-            limits: Limits::default(),
+            ..ContainerSpec::default()
         }
     }
 

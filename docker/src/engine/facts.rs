@@ -6,6 +6,8 @@ use bollard::models::SystemInfo;
 pub(crate) struct EngineFacts {
     /// Whether the engine runs in a user namespace, so that its networks are not in the host's network namespace.
     pub(crate) rootless: bool,
+    /// Whether this is Docker Desktop, which runs its containers in a VM.
+    pub(crate) is_desktop: bool,
     /// Whether the engine remaps container UIDs to different host UIDs by default.
     pub(crate) remaps_users: bool,
     /// Whether the engine uses SELinux, which denies containers access to directories without the container label.
@@ -24,6 +26,7 @@ impl EngineFacts {
         };
         Self {
             rootless: has("rootless"),
+            is_desktop: info.operating_system.as_deref() == Some("Docker Desktop"),
             remaps_users: has("userns"),
             selinux: has("selinux"),
             limits_memory: info.memory_limit.unwrap_or(true),

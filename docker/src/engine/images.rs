@@ -3,7 +3,9 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use bollard::query_parameters::{ImportImageOptions, ListImagesOptions, RemoveImageOptions};
+use bollard::query_parameters::{
+    ImportImageOptions, ListImagesOptions, RemoveImageOptions, TagImageOptions,
+};
 use futures_util::TryStreamExt;
 use jiff::Timestamp;
 
@@ -19,14 +21,14 @@ pub(crate) struct ImageFacts {
     pub(crate) digests: Vec<String>,
     pub(crate) entrypoint: Vec<String>,
     pub(crate) command: Vec<String>,
+    /// The digests of the uncompressed layers.
+    pub(crate) layers: Vec<String>,
+    /// The variables, as `NAME=VALUE`.
+    pub(crate) env: Vec<String>,
+    pub(crate) working_dir: String,
 }
 
 impl Engine {
-    /// Returns the ID of an image, or `None` if the engine does not have it.
-    pub async fn image_id(&self, name: &str) -> Result<Option<String>, DockerError> {
-        Ok(self.image(name).await?.map(|image| image.id))
-    }
-
     pub(crate) async fn image(&self, name: &str) -> Result<Option<ImageFacts>, DockerError> {
         match self.docker.inspect_image(name).await {
             Ok(response) => {
@@ -36,6 +38,12 @@ impl Engine {
                     digests: response.repo_digests.unwrap_or_default(),
                     entrypoint: config.entrypoint.unwrap_or_default(),
                     command: config.cmd.unwrap_or_default(),
+                    layers: response
+                        .root_fs
+                        .and_then(|root| root.layers)
+                        .unwrap_or_default(),
+                    env: config.env.unwrap_or_default(),
+                    working_dir: config.working_dir.unwrap_or_default(),
                 }))
             }
             Err(error) if status(&error) == Some(404) => Ok(None),
@@ -98,6 +106,21 @@ impl Engine {
         Ok(time
             .filter(|time| *time > Timestamp::UNIX_EPOCH)
             .and_then(|time| Timestamp::now().duration_since(time).try_into().ok()))
+    }
+
+    /// Tags an image again with its name, `REPOSITORY:TAG`, which resets [`Engine::tagged_ago`]. Returns `false` if the
+    /// engine does not have the image.
+    pub(crate) async fn touch(&self, name: &str) -> Result<bool, DockerError> {
+        let (repository, tag) = name.split_once(':').unzip();
+        let options = TagImageOptions {
+            repo: repository.map(str::to_owned),
+            tag: tag.map(str::to_owned),
+        };
+        match self.docker.tag_image(name, Some(options)).await {
+            Ok(()) => Ok(true),
+            Err(error) if status(&error) == Some(404) => Ok(false),
+            Err(error) => Err(refused(|| format!("tag the image {name}"))(error)),
+        }
     }
 
     /// Removes a tag, and also the image if that was its last tag. An image that a container uses is kept.

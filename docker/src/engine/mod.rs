@@ -7,6 +7,7 @@ mod containers;
 mod endpoint;
 mod exec;
 mod facts;
+mod files;
 mod images;
 mod limits;
 #[cfg(test)]
@@ -20,14 +21,14 @@ use std::sync::Arc;
 use bollard::Docker;
 
 pub(crate) use containers::{
-    ContainerSpec, ContainerState, ListedContainer, NamespaceSource, Output,
+    ContainerSpec, ContainerState, ListedContainer, NamespaceModes, NamespaceSource, Output,
 };
 pub(crate) use images::ImageFacts;
 pub(crate) use limits::Limits;
 
 use facts::EngineFacts;
 
-use crate::error::{API_MIN, DockerError};
+use crate::error::{API_MIN, DockerError, io};
 use crate::labels::MARKER;
 
 /// The request timeout. It does not apply to the request that waits for a container, because that response is a stream.
@@ -47,6 +48,14 @@ impl Engine {
     /// default socket.
     pub async fn find() -> Result<Self, DockerError> {
         Self::at(&endpoint::find()?).await
+    }
+
+    /// Calls `work` with the engine that [`Engine::find`] returns, from synchronous code. No thread outlives the call,
+    /// so the process can still enter namespaces afterwards.
+    pub fn with<T>(
+        work: impl AsyncFnOnce(Self) -> Result<T, DockerError>,
+    ) -> Result<T, DockerError> {
+        block_on(async { work(Self::find().await?).await })
     }
 
     /// Connects to the engine at an address of the form `unix:///path`.
@@ -111,6 +120,18 @@ impl Engine {
     pub fn version(&self) -> &str {
         &self.version
     }
+}
+
+/// Runs a future on the calling thread.
+pub(crate) fn block_on<T>(
+    work: impl Future<Output = Result<T, DockerError>>,
+) -> Result<T, DockerError> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    runtime
+        .map_err(io(|| "start an async runtime".into()))?
+        .block_on(work)
 }
 
 fn parse_version(text: &str) -> Option<(u32, u32)> {

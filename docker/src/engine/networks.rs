@@ -88,6 +88,15 @@ impl Engine {
             .collect())
     }
 
+    /// Returns the host's address on Docker's default bridge. Returns `None` if there is no such bridge, or if the
+    /// engine creates it on demand, as Podman does.
+    pub(crate) async fn default_gateway(&self) -> Option<Ipv4Addr> {
+        let network = self.docker.inspect_network("bridge", None).await.ok()?;
+        network.options?.get("com.docker.network.bridge.name")?;
+        let mut configs = network.ipam?.config?.into_iter();
+        configs.find_map(|config| config.gateway?.parse().ok())
+    }
+
     /// Returns the IDs of the containers on a network.
     pub(crate) async fn connected_containers(
         &self,

@@ -45,7 +45,7 @@ pub(crate) fn layer(files: &Files) -> io::Result<Vec<u8>> {
 
 /// Builds the complete archive from the layer and one image configuration per name.
 pub(crate) fn archive(layer: &[u8], entrypoint: &str, names: &[ImageName]) -> io::Result<Vec<u8>> {
-    let digest = hex(layer);
+    let digest = hex([layer]);
     let layer_file = format!("{digest}/layer.tar");
     let mut entries = BTreeMap::from([(layer_file.clone(), layer.to_vec())]);
     let mut manifest = Vec::new();
@@ -63,7 +63,7 @@ pub(crate) fn archive(layer: &[u8], entrypoint: &str, names: &[ImageName]) -> io
             "history": [{"created": "1970-01-01T00:00:00Z", "created_by": "keyquake"}],
         });
         let config = serde_json::to_vec(&config)?;
-        let file = format!("{}.json", hex(&config));
+        let file = format!("{}.json", hex([&config[..]]));
         manifest.push(json!({"Config": file, "RepoTags": [name.tag], "Layers": [layer_file]}));
         entries.insert(file, config);
     }
@@ -78,8 +78,11 @@ pub(crate) fn archive(layer: &[u8], entrypoint: &str, names: &[ImageName]) -> io
     tar.into_inner()
 }
 
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    Sha256::digest(bytes)
+/// Returns the SHA-256 digest of the concatenation of `parts`.
+pub(crate) fn hex<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> String {
+    let hasher = parts.into_iter().fold(Sha256::new(), Sha256::chain_update);
+    hasher
+        .finalize()
         .iter()
         .map(|byte| format!("{byte:02x}"))
         .collect()

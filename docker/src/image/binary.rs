@@ -14,6 +14,9 @@ pub(crate) const OWN: &str = "/keyquake";
 /// one.
 pub(crate) const APP: &str = "/app";
 
+/// The launcher for nodes with dedicated disks, which is empty on architectures that it does not support.
+pub(crate) const LAUNCHER: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/launcher"));
+
 /// The files of an image, mapping each absolute path to its content.
 pub(crate) type Files = BTreeMap<PathBuf, Vec<u8>>;
 
@@ -24,8 +27,8 @@ pub(crate) fn suite_files() -> Result<Files, DockerError> {
             format!("read {} for inclusion in an image", path.display())
         }))
     };
-    let executable = std::env::current_exe().map_err(io(|| "find this executable".into()))?;
-    let mut files = Files::from([(PathBuf::from(OWN), read(&executable)?)]);
+    // Unlike the executable's path, this stays valid if keyquake is upgraded during a campaign.
+    let mut files = Files::from([(PathBuf::from(OWN), read(Path::new("/proc/self/exe"))?)]);
     for library in libraries() {
         let content = read(&library)?;
         files.insert(library, content);

@@ -3,17 +3,22 @@
 mod archive;
 mod binary;
 mod command;
+mod content;
+mod tidy;
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::path::PathBuf;
+
+use tokio::sync::OnceCell;
 
 use archive::ImageName;
-pub(crate) use binary::{APP, OWN};
+use binary::Files;
+pub(crate) use binary::{APP, LAUNCHER, OWN};
+pub use content::ImageContent;
 
 use crate::engine::{Engine, ImageFacts};
 use crate::error::{DockerError, io};
-use crate::labels::CONTENT;
+use crate::labels::{CONTENT, IMAGES, Labels};
 
 /// The repository of keyquake's own images. It has one image for the agents, and one per release of the reference
 /// store.
@@ -22,8 +27,6 @@ const OWN_NAME: &str = "keyquake";
 const BINARY_REPOSITORY: &str = "keyquake-program";
 /// The image label that records which release of the reference store an image contains.
 const RELEASE: &str = "keyquake.release";
-/// How long an unused image from another keyquake build is kept after it was tagged.
-const KEPT: Duration = Duration::from_secs(600);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ImageSource {
@@ -49,6 +52,8 @@ pub struct Image {
     pub name: String,
     /// The image ID, in the form `sha256:…`.
     pub id: String,
+    /// See [`ImageContent::digest`].
+    pub content: String,
     /// The registry digests. Empty if the image was never in a registry.
     pub digests: Vec<String>,
     /// The binary to start, including its wrappers. A node's arguments are appended.
@@ -62,18 +67,21 @@ pub struct Images {
     other: Option<Image>,
     pub(crate) agent: Image,
     /// The digest of the files in keyquake's own images.
-    pub(crate) content: String,
+    content: String,
 }
 
 impl Images {
     /// Looks up the user's images, and builds keyquake's own images unless the engine already has them.
     pub async fn prepare(engine: &Engine, wanted: &ImageSources) -> Result<Self, DockerError> {
-        let mut by_release = BTreeMap::new();
+        let (mut by_release, mut has_loaded) = (BTreeMap::new(), false);
         for (release, source) in &wanted.by_release {
-            by_release.insert(release.clone(), find(engine, source).await?);
+            by_release.insert(
+                release.clone(),
+                find(engine, source, &mut has_loaded).await?,
+            );
         }
         let other = match &wanted.other {
-            Some(source) => Some(find(engine, source).await?),
+            Some(source) => Some(find(engine, source, &mut has_loaded).await?),
             None => None,
         };
         let own = SuiteContent::read().await?;
@@ -82,18 +90,40 @@ impl Images {
         } else {
             &wanted.built_in
         };
-        own.load(engine, built_in).await?;
+        has_loaded |= own.load(engine, built_in).await?;
         for release in built_in {
             if !by_release.contains_key(release) {
                 by_release.insert(release.clone(), own.image(engine, Some(release)).await?);
             }
         }
-        Ok(Self {
+        let images = Self {
             by_release,
             other,
             agent: own.image(engine, None).await?,
-            content: own.content,
-        })
+            content: own.content.clone(),
+        };
+        if has_loaded {
+            tidy::remove_unused(engine, &images.ids(), tidy::KEPT).await?;
+        }
+        Ok(images)
+    }
+
+    /// Returns the labels that mark these images as in use by a container.
+    pub(crate) fn labels(&self) -> Labels {
+        let all = [
+            (CONTENT, self.content.clone()),
+            (IMAGES, self.ids().join(" ")),
+        ];
+        all.map(|(name, value)| (name.to_owned(), value)).into()
+    }
+
+    fn ids(&self) -> Vec<String> {
+        let all = self
+            .by_release
+            .values()
+            .chain(&self.other)
+            .chain([&self.agent]);
+        all.map(|image| image.id.clone()).collect()
     }
 
     pub fn of(&self, release: &str) -> Result<&Image, DockerError> {
@@ -127,56 +157,62 @@ impl Image {
     }
 }
 
-/// Looks up or builds an image that the user has specified.
-async fn find(engine: &Engine, source: &ImageSource) -> Result<Image, DockerError> {
-    match source {
-        ImageSource::Named(name) => {
-            let facts = engine
-                .image(name)
-                .await?
-                .ok_or_else(|| DockerError::NoImage(name.clone()))?;
-            image(name, facts)
+impl ImageSource {
+    /// Fails if no node can run from this source, without building anything.
+    pub async fn check(&self, engine: &Engine) -> Result<(), DockerError> {
+        match self {
+            Self::Named(name) => loaded(engine, name).await.map(drop),
+            Self::Program(path) => binary::static_binary(path).map(drop),
         }
-        ImageSource::Program(path) => from_binary(engine, path).await,
     }
 }
 
-/// Builds an image that contains only a static binary.
-async fn from_binary(engine: &Engine, path: &Path) -> Result<Image, DockerError> {
-    let path = path.to_owned();
-    let layer = blocking(move || {
+/// Looks up or builds an image that the user has specified. Sets `has_loaded` if the engine did not have it.
+async fn find(
+    engine: &Engine,
+    source: &ImageSource,
+    has_loaded: &mut bool,
+) -> Result<Image, DockerError> {
+    let path = match source {
+        ImageSource::Named(name) => return loaded(engine, name).await,
+        ImageSource::Program(path) => path.clone(),
+    };
+    let (content, files) = blocking(move || {
         let files = binary::static_binary(&path)?;
-        archive::layer(&files).map_err(io(|| "build an image".into()))
+        Ok((digest(&files), files))
     })
     .await?;
-    let content = archive::hex(&layer);
     let tag = format!("{BINARY_REPOSITORY}:{}", short(&content));
-    if let Some(facts) = engine.image(&tag).await? {
-        return image(&tag, facts);
+    if !engine.touch(&tag).await? {
+        let name = ImageName {
+            labels: BTreeMap::from([(CONTENT.to_owned(), content)]),
+            tag: tag.clone(),
+        };
+        load(engine, move || Ok(files), APP, vec![name]).await?;
+        *has_loaded = true;
     }
-    let name = ImageName {
-        labels: BTreeMap::from([(CONTENT.to_owned(), content)]),
-        tag: tag.clone(),
-    };
-    load(engine, layer, APP, vec![name]).await?;
     loaded(engine, &tag).await
+}
+
+/// Returns the digest of the contents of all files. For a single file, this is the digest of that file.
+fn digest(files: &Files) -> String {
+    archive::hex(files.values().map(Vec::as_slice))
 }
 
 /// The content of keyquake's own images.
 struct SuiteContent {
-    layer: Vec<u8>,
     content: String,
 }
 
 impl SuiteContent {
-    async fn read() -> Result<Self, DockerError> {
-        blocking(|| {
-            let files = binary::suite_files()?;
-            let layer = archive::layer(&files).map_err(io(|| "build an image".into()))?;
-            let content = archive::hex(&layer);
-            Ok(Self { layer, content })
-        })
-        .await
+    async fn read() -> Result<&'static Self, DockerError> {
+        static OWN: OnceCell<SuiteContent> = OnceCell::const_new();
+        let read = || {
+            Ok(Self {
+                content: digest(&binary::suite_files()?),
+            })
+        };
+        OWN.get_or_try_init(|| blocking(read)).await
     }
 
     fn tag(&self, release: Option<&str>) -> String {
@@ -199,61 +235,39 @@ impl SuiteContent {
         }
     }
 
-    /// Loads those of keyquake's own images that the engine does not have yet, and removes the images of earlier
-    /// keyquake builds.
-    async fn load(&self, engine: &Engine, releases: &[String]) -> Result<(), DockerError> {
-        let all = std::iter::once(None).chain(releases.iter().map(|name| Some(name.as_str())));
+    /// Loads those of keyquake's own images that the engine does not have yet. Returns whether there were any.
+    async fn load(&self, engine: &Engine, releases: &[String]) -> Result<bool, DockerError> {
         let mut missing = Vec::new();
-        for release in all {
-            if engine.image(&self.tag(release)).await?.is_none() {
-                missing.push(self.name(release));
+        if !engine.touch(&self.tag(None)).await? {
+            missing.push(self.name(None));
+        }
+        for release in releases {
+            if engine.image(&self.tag(Some(release))).await?.is_none() {
+                missing.push(self.name(Some(release)));
             }
         }
         if missing.is_empty() {
-            return Ok(());
+            return Ok(false);
         }
-        load(engine, self.layer.clone(), OWN, missing).await?;
-        self.tidy(engine).await
+        load(engine, binary::suite_files, OWN, missing).await?;
+        Ok(true)
     }
 
     async fn image(&self, engine: &Engine, release: Option<&str>) -> Result<Image, DockerError> {
         loaded(engine, &self.tag(release)).await
     }
-
-    async fn tidy(&self, engine: &Engine) -> Result<(), DockerError> {
-        for (_, tags, content) in engine.images_with(CONTENT).await? {
-            // Podman prefixes names that have no registry with `localhost/`.
-            let ours = tags.iter().any(|tag| {
-                let name = tag.strip_prefix("localhost/").unwrap_or(tag);
-                name.starts_with(&format!("{OWN_NAME}:"))
-            });
-            if !ours || content == self.content {
-                continue;
-            }
-            // Keep images that are in use or were tagged recently, because a run of another keyquake build may need
-            // them.
-            if !engine.containers(CONTENT, &content).await?.is_empty() {
-                continue;
-            }
-            for tag in tags {
-                let age = engine.tagged_ago(&tag).await.unwrap_or(None);
-                if age.is_some_and(|age| age > KEPT) {
-                    engine.untag(&tag).await?;
-                }
-            }
-        }
-        Ok(())
-    }
 }
 
 async fn load(
     engine: &Engine,
-    layer: Vec<u8>,
+    files: impl FnOnce() -> Result<Files, DockerError> + Send + 'static,
     entrypoint: &'static str,
     names: Vec<ImageName>,
 ) -> Result<(), DockerError> {
     let archive = blocking(move || {
-        archive::archive(&layer, entrypoint, &names).map_err(io(|| "build an image".into()))
+        let archive = archive::layer(&files()?)
+            .and_then(|layer| archive::archive(&layer, entrypoint, &names));
+        archive.map_err(io(|| "build an image".into()))
     })
     .await?;
     engine.load(archive).await
@@ -271,6 +285,7 @@ fn image(name: &str, facts: ImageFacts) -> Result<Image, DockerError> {
     Ok(Image {
         name: name.to_owned(),
         command: command::of(name, &facts.entrypoint, &facts.command)?,
+        content: content::digest(&facts),
         id: facts.id,
         digests: facts.digests,
     })

@@ -1,5 +1,6 @@
 //! Runs each node in a container that shares the network and PID namespaces of its pause container.
 
+mod launcher;
 mod limits;
 mod node;
 
@@ -11,15 +12,19 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use keyquake_cluster::journal::{NODE_VARIABLE, RUN_VARIABLE, Undo};
 use keyquake_cluster::{
-    ClockCommand, ClockState, EFFECT_SECONDS, NodeLog, NodeResources, NodeSpec, NodeStatus,
+    ClockCommand, ClockState, Disks, EFFECT_SECONDS, NodeLog, NodeResources, NodeSpec, NodeStatus,
     ProcessExit, Running, Runtime, RuntimeError, ThreadCensus, check_directory, done_by,
 };
 use nix::sys::signal::Signal;
 
 use crate::agent::Agent;
 use crate::engine::{ContainerSpec, Engine, Limits, NamespaceSource};
+use crate::error::DockerError;
+use crate::helper::Helper;
 use crate::image::{Image, Images};
 use crate::labels::RunLabels;
+use crate::sockets::{AGENTS, SOCKETS};
+use launcher::{Launcher, NodeDisks};
 use node::NodeContainer;
 
 /// The part of a node that survives restarts: the pause container, which holds the network and PID namespaces, and
@@ -36,6 +41,7 @@ pub struct ContainerRuntime {
     /// The run directory, which is mounted at the same path in the containers.
     folder: PathBuf,
     sandboxes: Vec<NodeSandbox>,
+    disks: Option<NodeDisks>,
     begun: Instant,
     nodes: Mutex<HashMap<String, Arc<NodeContainer>>>,
     /// The limits of each node, which persist when its container is replaced.
@@ -57,10 +63,17 @@ impl ContainerRuntime {
             labels,
             folder: dir,
             sandboxes,
+            disks: None,
             begun: started,
             nodes: Mutex::default(),
             limits: Mutex::default(),
         }
+    }
+
+    /// Gives each node its disk, and forwards its `sync` calls to it.
+    pub(crate) fn on_disks(mut self, disks: Arc<Disks>, helper: Arc<Helper>) -> Self {
+        self.disks = Some(NodeDisks { disks, helper });
+        self
     }
 
     fn nodes(&self) -> MutexGuard<'_, HashMap<String, Arc<NodeContainer>>> {
@@ -114,12 +127,11 @@ impl ContainerRuntime {
             command: [&image.command[..], &spec.launch.args].concat(),
             env: env.chain(own).collect(),
             user: Some(user),
-            labels: self.labels.of_node(&spec.id, "node", &self.images.content),
+            labels: self.labels.of_node(&spec.id, "node", self.images.labels()),
             bind_mounts: vec![(self.folder.clone(), self.folder.clone())],
             namespaces: NamespaceSource::Container(sandbox.pause.clone()),
-            capabilities: Vec::new(),
-            devices: Vec::new(),
             limits: self.limits_of(&spec.id),
+            ..ContainerSpec::default()
         }
     }
 
@@ -134,7 +146,38 @@ impl ContainerRuntime {
             removed.map_err(refused("replace the container of"))?;
         }
         let result = self.engine.create(recipe).await;
-        result.map_err(refused("create a container for"))
+        let id = result.map_err(refused("create a container for"))?;
+        if self.disks.is_some() {
+            let installed = Launcher::install(&self.engine, &id).await;
+            installed.map_err(refused("create a container for"))?;
+        }
+        Ok(id)
+    }
+
+    /// Starts the companion processes of a node, and lets each of its processes pass the launcher, if it has one.
+    async fn launch(
+        &self,
+        spec: &NodeSpec,
+        (id, image): (&str, &Image),
+        mut launcher: Option<Launcher>,
+        log: &NodeLog,
+    ) -> Result<(), DockerError> {
+        let prefix = launcher.as_ref().map(Launcher::prefix).unwrap_or_default();
+        let mut release = async |command: &[String]| match (&mut launcher, command.first()) {
+            (Some(launcher), Some(program)) => {
+                launcher.release(&self.engine, id, program, log).await
+            }
+            _ => Ok(()),
+        };
+        release(&image.command).await?;
+        for args in &spec.launch.beside {
+            let command = companion_command(args, spec, image);
+            let whole = [&prefix[..], &command].concat();
+            let output = self.engine.start_companion(id, &whole).await?;
+            tokio::spawn(node::listen(output, log.clone()));
+            release(&command).await?;
+        }
+        Ok(())
     }
 }
 
@@ -157,10 +200,7 @@ fn fingerprint(recipe: &ContainerSpec) -> Vec<String> {
     parts
 }
 
-fn refused(
-    node: &str,
-    what: &'static str,
-) -> impl FnOnce(crate::DockerError) -> RuntimeError + use<> {
+fn refused(node: &str, what: &'static str) -> impl FnOnce(DockerError) -> RuntimeError + use<> {
     let node = node.to_owned();
     move |error| RuntimeError::Engine {
         node,
@@ -198,7 +238,15 @@ impl Runtime for ContainerRuntime {
         let log = NodeLog::open(&spec.log_dir, &spec.id, self.begun);
         let log = log.map_err(io(&spec.id, "write the log of"))?;
         let image = self.images.of(&spec.release).map_err(refused("start"))?;
-        let recipe = self.recipe(spec, image, sandbox);
+        let mut recipe = self.recipe(spec, image, sandbox);
+        let sockets = self.folder.join(AGENTS);
+        let launcher = |disks| Launcher::new(disks, &self.folder, &sockets, spec.index);
+        let launcher = self.disks.as_ref().map(launcher).transpose();
+        let launcher = launcher.map_err(refused("start"))?;
+        if let Some(launcher) = &launcher {
+            recipe.command.splice(..0, launcher.prefix());
+            recipe.bind_mounts.push((sockets, SOCKETS.into()));
+        }
         let id = self.ready(spec, &recipe).await?;
         let output = self.engine.attach(&id).await;
         let output = output.map_err(refused("read the output of"))?;
@@ -211,14 +259,11 @@ impl Runtime for ContainerRuntime {
         // Start copying the output only after the start has been logged, so that the output appears after that log
         // line.
         tokio::spawn(node::listen(output, log.clone()));
-        for args in &spec.launch.beside {
-            let command = companion_command(args, spec, image);
-            let output = self
-                .engine
-                .start_companion(&id, &command)
-                .await
-                .map_err(refused("start a companion process for"))?;
-            tokio::spawn(node::listen(output, log.clone()));
+        if let Err(error) = self.launch(spec, (&id, image), launcher, &log).await {
+            // The next start creates a new container with the same name.
+            self.nodes().remove(&spec.id);
+            let _ = self.engine.remove(&id).await;
+            return Err(refused("start")(error));
         }
         let container = Arc::new(NodeContainer::new(id, fingerprint(&recipe), state.pid));
         self.nodes().insert(spec.id.clone(), container.clone());
@@ -230,19 +275,19 @@ impl Runtime for ContainerRuntime {
     async fn signal(&self, node: &str, signal: Signal) -> Result<(), RuntimeError> {
         let done = done_by(signal);
         let (container, sandbox) = self.up(node, done)?;
-        if matches!(signal, Signal::SIGSTOP | Signal::SIGCONT) {
-            // The engine would signal only the container's main process. The agent signals all of the node's processes.
-            return sandbox
-                .agent
-                .signal(signal)
-                .await
-                .map_err(io(node, "signal"));
-        }
         if signal == Signal::SIGKILL {
             container.expect_kill();
         }
-        let sent = self.engine.signal(&container.id, signal.as_str()).await;
-        if sent.map_err(refused(node, "signal"))? {
+        let is_sent = if signal == Signal::SIGTERM {
+            let sent = self.engine.signal(&container.id, signal.as_str()).await;
+            sent.map_err(refused(node, "signal"))?
+        } else {
+            // The engine would signal only the container's main process, which may be a wrapper, and takes milliseconds
+            // longer.
+            let sent = sandbox.agent.signal(signal).await;
+            sent.map_err(io(node, "signal"))?
+        };
+        if is_sent {
             return Ok(());
         }
         // The container has just exited by itself. Wait for its exit status so that the error can include it.

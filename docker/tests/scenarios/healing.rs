@@ -2,22 +2,34 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader};
-use std::process::{Command, Stdio};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use keyquake_cluster::journal::Undo;
-use keyquake_cluster::{HealReport, heal};
+use keyquake_cluster::{DiskKind, HealReport, heal, mounts_of_run};
 use keyquake_docker::{ContainerUndoer, Containers, Engine, Images};
 
+use crate::disks::SMALL;
 use crate::parts::PART;
-use crate::stage::{Fixture, block_on, open_journal, own, run_in};
+use crate::stage::{Fixture, block_on, open_journal, own, run_in, until};
 
 const LEFT: &str = "MARKER ";
 
 /// Acts as keyquake, starts two nodes and waits to be killed.
-pub fn part_suite() {
+pub fn part_suite(has_disks: bool) {
     block_on(async {
-        let fixture = Fixture::new(2, "idle").await;
+        let kind = DiskKind {
+            has_power: true,
+            ..SMALL
+        };
+        let fixture = Fixture::on_disks(
+            2,
+            "idle",
+            if has_disks { kind } else { DiskKind::default() },
+        )
+        .await;
         fixture.start(0).await;
         fixture.start(1).await;
         println!("{}", fixture.path("").display());
@@ -26,24 +38,76 @@ pub fn part_suite() {
     });
 }
 
-fn heal_in(dir: &std::path::Path) -> HealReport {
+fn heal_in(dir: &Path) -> HealReport {
     heal(&dir.join("journal"), &[&ContainerUndoer]).unwrap()
 }
 
-pub fn killed_suite() {
+/// Starts a suite, and returns it with its run directory and its marker.
+fn start_suite(part: &str) -> (Child, PathBuf, String) {
     let mut suite = Command::new(std::env::current_exe().unwrap())
-        .env(PART, "suite")
+        .env(PART, part)
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
     let mut lines = BufReader::new(suite.stdout.take().unwrap())
         .lines()
         .map_while(Result::ok);
-    let dir = std::path::PathBuf::from(lines.next().unwrap());
+    let dir = PathBuf::from(lines.next().unwrap());
     let marker = lines
         .find_map(|line| line.strip_prefix(LEFT).map(str::to_owned))
         .unwrap();
+    (suite, dir, marker)
+}
 
+fn mounts(marker: &str) -> usize {
+    mounts_of_run(&fs::read_to_string("/proc/self/mountinfo").unwrap(), marker).len()
+}
+
+/// Heals, and checks that only the nodes' files are left, and that they belong to this user.
+fn assert_heals_disks(dir: &Path, marker: &str) {
+    let report = heal_in(dir);
+    assert!(report.is_clean(), "{report}");
+    assert_eq!(mounts(marker), 0);
+    let left = Engine::with(async |engine| engine.of_run(marker).await);
+    assert_eq!(left.unwrap(), [] as [String; 0]);
+    assert!(!dir.join("disks").exists());
+    for notes in ["nodes/n1/notes", "nodes/n2/notes"].map(|path| dir.join(path)) {
+        assert_eq!(fs::read_to_string(&notes).unwrap(), "started\n");
+        assert_eq!(
+            notes.metadata().unwrap().uid(),
+            nix::unistd::geteuid().as_raw()
+        );
+    }
+    fs::remove_dir_all(dir).unwrap();
+}
+
+/// Without any heal, the nodes exit and nothing stays mounted.
+pub fn killed_with_disks() {
+    let (mut suite, dir, marker) = start_suite("suite-with-disks");
+    assert_eq!(mounts(&marker), 8);
+    suite.kill().unwrap();
+    suite.wait().unwrap();
+    block_on(until("the disks are recovered", || {
+        !dir.join("disks").exists()
+    }));
+    assert_eq!(mounts(&marker), 0);
+    assert_heals_disks(&dir, &marker);
+}
+
+pub fn killed_with_helper() {
+    let (mut suite, dir, marker) = start_suite("suite-with-disks");
+    let containers = Engine::with(async |engine| engine.of_run(&marker).await).unwrap();
+    let helper = containers.iter().find(|name| name.ends_with("-helper"));
+    let killed = Command::new("docker").arg("kill").args(helper).output();
+    assert!(killed.unwrap().status.success());
+    suite.kill().unwrap();
+    suite.wait().unwrap();
+    assert_eq!(mounts(&marker), 8);
+    assert_heals_disks(&dir, &marker);
+}
+
+pub fn killed_suite() {
+    let (mut suite, dir, marker) = start_suite("suite");
     let alive = heal_in(&dir);
     assert_eq!(alive.live, ["test1"], "a live run must be skipped");
     suite.kill().unwrap();

@@ -4,7 +4,8 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-use keyquake_cluster::{LinkRule, Matrix};
+use keyquake_cluster::{Impairment, LinkRule, Matrix};
+use nix::sys::socket::{getsockopt, sockopt};
 
 use crate::parts::PORT;
 use crate::stage::{Fixture, block_on};
@@ -62,6 +63,36 @@ pub fn silence() {
             let mut received = [0];
             stream.read_exact(&mut received).unwrap();
             assert_eq!(&received, b"x");
+        }
+        fixture.end().await;
+    });
+}
+
+pub fn clients() {
+    block_on(async {
+        let fixture = Fixture::switched(1, "sink").await;
+        let cluster = &fixture.cluster;
+        fixture.start(0).await;
+        let address = SocketAddr::new(cluster.spec(0).await.unwrap().addresses.ip, PORT);
+        let mut stream = TcpStream::connect_timeout(&address, Duration::from_secs(5)).unwrap();
+        let congestion = getsockopt(&stream, sockopt::TcpCongestion).unwrap();
+        assert_eq!(congestion.to_string_lossy().trim_end_matches('\0'), "reno");
+        let hold = Impairment {
+            hold: true,
+            ..Impairment::default()
+        };
+        for link in [(cluster.clients(), 0), (0, cluster.clients())] {
+            cluster.impair_link(link, Some(hold.clone())).unwrap();
+            stream.write_all(b"x").unwrap();
+            stream
+                .set_read_timeout(Some(Duration::from_millis(300)))
+                .unwrap();
+            assert!(stream.read_exact(&mut [0]).is_err(), "{link:?}");
+            cluster.impair_link(link, None).unwrap();
+            stream
+                .set_read_timeout(Some(Duration::from_secs(20)))
+                .unwrap();
+            stream.read_exact(&mut [0]).unwrap();
         }
         fixture.end().await;
     });

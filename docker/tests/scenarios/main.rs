@@ -1,5 +1,6 @@
 //! Tests against a real container engine.
 
+mod disks;
 mod healing;
 mod images;
 mod limits;
@@ -14,7 +15,7 @@ use libtest_mimic::Trial;
 
 type Scenario = (&'static str, fn());
 
-const SCENARIOS: [Scenario; 19] = [
+const SCENARIOS: [Scenario; 26] = [
     ("kill_is_detected_and_keeps_data", nodes::kill),
     ("cannot_kill_or_pause_stopped_node", nodes::down),
     ("stop_escalates_to_sigkill", nodes::stop),
@@ -28,7 +29,23 @@ const SCENARIOS: [Scenario; 19] = [
     ("cut_survives_restart_and_spares_clients", links::silence),
     ("oom_kill_is_reported", limits::memory),
     ("cpu_limit_throttles_node", limits::cpu_limit_throttles_node),
-    ("as_root::node_stores_data_on_its_disk", nodes::on_disk),
+    ("client_links_can_be_held_and_use_reno", links::clients),
+    ("node_stores_data_on_its_disk", disks::on_disk),
+    ("power_loss_keeps_only_synced_data", disks::power_loss),
+    ("node_on_a_disk_has_no_capabilities", disks::unprivileged),
+    (
+        "missing_program_on_a_disk_is_an_error",
+        disks::missing_program,
+    ),
+    ("engine_allows_every_fault", disks::no_limits),
+    (
+        "helper_saves_disks_of_killed_suite",
+        healing::killed_with_disks,
+    ),
+    (
+        "heal_saves_disks_of_killed_helper",
+        healing::killed_with_helper,
+    ),
     ("uses_image_by_name", images::by_name),
     ("builds_image_from_static_binary", images::from_binary),
     ("reports_unavailable_images", images::wrong),

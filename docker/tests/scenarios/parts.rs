@@ -12,6 +12,8 @@ use std::time::Duration;
 pub const PART: &str = "KEYQUAKE_TEST_PART";
 /// The environment variable that holds the node's data directory.
 pub const DATA: &str = "KEYQUAKE_TEST_DATA";
+/// The environment variable that names the call with which `idle` syncs its note.
+pub const SYNC: &str = "KEYQUAKE_TEST_SYNC";
 /// The port on which `sink` listens.
 pub const PORT: u16 = 7000;
 
@@ -23,7 +25,8 @@ pub fn play(part: &str) {
         "busy" => busy(),
         "greedy" => greedy(),
         "sink" => sink(),
-        "suite" => crate::healing::part_suite(),
+        "suite" => crate::healing::part_suite(false),
+        "suite-with-disks" => crate::healing::part_suite(true),
         other => panic!("unknown part {other}"),
     }
 }
@@ -31,6 +34,13 @@ pub fn play(part: &str) {
 /// Records the start in the data directory and sleeps.
 fn idle() {
     note("started");
+    let syncfs = |path: &str| nix::unistd::syncfs(std::fs::File::open(path).unwrap()).unwrap();
+    match std::env::var(SYNC).as_deref() {
+        Ok("sync") => nix::unistd::sync(),
+        Ok("syncfs") => syncfs(&std::env::var(DATA).unwrap()),
+        Ok("syncfs-of-root") => syncfs("/"),
+        _ => {}
+    }
     println!("up");
     sleep();
 }

@@ -10,8 +10,7 @@ use std::time::{Duration, Instant};
 
 use keyquake_cluster::journal::{Journal, Undo, Undoer};
 use keyquake_cluster::{
-    Cluster, DiskKind, Disks, Launch, NetworkKind, NodeAddresses, NodeDirs, NodeSpec, Wiring,
-    node_name,
+    Cluster, DiskKind, Disks, Launch, NetworkKind, NodeAddresses, NodeSpec, Wiring, node_name,
 };
 use keyquake_docker::{
     ContainerRuntime, ContainerUndoer, Containers, Engine, ImageSources, Images, RunSpec,
@@ -108,6 +107,8 @@ pub async fn run_in(dir: &Path, engine: &Engine, nodes: u16) -> RunSpec {
         folder: dir.to_owned(),
         nodes,
         wiring: Wiring::Plain,
+        impairs_clients: false,
+        disks: DiskKind::default(),
         subnet: engine.free_subnet().await.unwrap(),
         begun: Instant::now(),
     }
@@ -154,33 +155,32 @@ impl Fixture {
     }
 
     pub async fn with(nodes: u16, part: &str, wanted: &ImageSources) -> Self {
-        Self::create(nodes, part, wanted, None, Wiring::Plain).await
+        Self::create(nodes, part, wanted, |_| {}).await
     }
 
-    /// Like [`Fixture::new`], but with a packet switch between the nodes.
+    /// Like [`Fixture::new`], but with a packet switch between the nodes and the clients.
     pub async fn switched(nodes: u16, part: &str) -> Self {
-        Self::create(nodes, part, &own(), None, Wiring::Switch).await
+        let switched =
+            |run: &mut RunSpec| (run.wiring, run.impairs_clients) = (Wiring::Switch, true);
+        Self::create(nodes, part, &own(), switched).await
     }
 
-    /// Like [`Fixture::new`], but with a disk of `bytes` bytes for each node.
-    pub async fn on_disks(nodes: u16, part: &str, bytes: u64) -> Self {
-        Self::create(nodes, part, &own(), Some(bytes), Wiring::Plain).await
+    /// Like [`Fixture::new`], but with a disk for each node.
+    pub async fn on_disks(nodes: u16, part: &str, kind: DiskKind) -> Self {
+        Self::create(nodes, part, &own(), |run| run.disks = kind).await
     }
 
     async fn create(
         nodes: u16,
         part: &str,
         wanted: &ImageSources,
-        disk: Option<u64>,
-        wiring: Wiring,
+        change: impl FnOnce(&mut RunSpec),
     ) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let engine = Engine::find().await.unwrap();
         let images = Images::prepare(&engine, wanted).await.unwrap();
-        let run = RunSpec {
-            wiring,
-            ..run_in(dir.path(), &engine, nodes).await
-        };
+        let mut run = run_in(dir.path(), &engine, nodes).await;
+        change(&mut run);
         let journal = open_journal(dir.path());
         let sweeper = Sweeper {
             marker: journal.marker().to_owned(),
@@ -192,23 +192,7 @@ impl Fixture {
         let specs: Vec<_> = (0..nodes)
             .map(|index| spec(sweeper.dir.path(), &run, index, part))
             .collect();
-        let on_disk = specs.iter().map(|spec| NodeDirs {
-            node: spec.id.clone(),
-            data: spec.data_dir.clone(),
-            keys: spec.data_dir.with_extension("keys"),
-        });
-        let disks = disk.map(|bytes| {
-            let disks = Disks::make(
-                &journal,
-                sweeper.dir.path(),
-                on_disk.collect(),
-                DiskKind {
-                    bytes: Some(bytes),
-                    has_power: false,
-                },
-            );
-            Arc::new(disks.unwrap())
-        });
+        let disks = resources.disks;
         let runtime = resources.runtime.clone();
         let mut cluster =
             Cluster::new(resources.runtime, resources.network, specs, journal.clone()).unwrap();
@@ -229,10 +213,10 @@ impl Fixture {
     /// Stops all nodes and asserts that nothing is left in the journal or the engine.
     pub async fn end(self) {
         self.cluster.shutdown(Duration::from_secs(1)).await.unwrap();
-        self.containers.clear().await.unwrap();
         if let Some(disks) = &self.disks {
             disks.clear(&self.journal).unwrap();
         }
+        self.containers.clear().await.unwrap();
         self.journal.finish().unwrap();
         let left = self.engine.of_run(self.journal.marker()).await.unwrap();
         assert_eq!(left, [] as [String; 0]);

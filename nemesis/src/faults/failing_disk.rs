@@ -18,9 +18,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const SERVES_WITHIN: Duration = Duration::from_secs(10);
 
 /// The requirements of the disk failure faults, as shown by `keyquake faults`.
-pub(super) const NEEDS: &str = "/dev/fuse and permission to mount file systems (root, or unprivileged user namespaces \
-    with the process runtime); with --runtime docker, root on the Docker host, and the fault must be named in a plan \
-    or in --faults";
+pub(super) const NEEDS: &str = "--runtime docker, or /dev/fuse and permission to mount file systems (root, or \
+    unprivileged user namespaces)";
 
 /// Returns the file pattern of a plan entry. The default matches all files.
 pub(super) fn file(details: &Table) -> String {

@@ -15,8 +15,7 @@ pub static FULL_DISK: FaultKind = FaultKind {
     does: "fills the disk that holds a node's data and sidecar with one large file; on healing, removes that file and \
          restarts the node if it has exited or no longer serves requests",
     needs: "must be named in a plan or in --faults; `disk = \"256MiB\"` in the plan's [cluster], which gives each \
-        node an in-memory file system of that size; root, or unprivileged user namespaces with the process runtime; \
-        with --runtime docker, root on the Docker host",
+        node an in-memory file system of that size; --runtime docker, root, or unprivileged user namespaces",
     proves: "the node's files are on that disk, and writing one more page fails with ENOSPC when the fault starts and \
          at every later check; after healing, a page can be written and the node serves requests",
     needs_disks: true,

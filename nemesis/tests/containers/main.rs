@@ -25,7 +25,7 @@ const SCENARIOS: [(&str, fn()); 10] = [
     ("network", faults::network),
     ("slow::slow_cpu", faults::slow_cpu),
     ("slow::memory_limit", faults::memory_limit),
-    ("as_root::full_disk", faults::full_disk),
+    ("full_disk", faults::full_disk),
     ("clock", faults::clock),
 ];
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use keyquake_cluster::{Cluster, NetworkKind};
+use keyquake_cluster::{Cluster, DiskKind, NetworkKind};
 
 pub use crate::docker_stage::{block_on, until};
 
@@ -18,7 +18,11 @@ impl Fixture {
     }
 
     pub async fn on_disks(nodes: u16, part: &str, bytes: u64) -> Self {
-        Self::of(crate::docker_stage::Fixture::on_disks(nodes, part, bytes).await)
+        let kind = DiskKind {
+            bytes: Some(bytes),
+            has_power: false,
+        };
+        Self::of(crate::docker_stage::Fixture::on_disks(nodes, part, kind).await)
     }
 
     pub async fn switched(nodes: u16, part: &str) -> Self {

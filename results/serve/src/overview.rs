@@ -131,7 +131,7 @@ impl<'a> Trials<'a> {
             let part = trial.note.part.as_ref();
             let job = part.and_then(|part| jobs.get(part.job.as_str()).copied());
             let campaign = job.or_else(|| campaigns.iter().position(|one| one.contains(trial)));
-            if let Some(campaign) = campaign.filter(|_| trial.note.counts) {
+            if let Some(campaign) = campaign.filter(|_| trial.is_rated()) {
                 counted[campaign] += 1;
                 let (_, builds) = tested[campaign].get_or_insert((&*trial.system, BTreeSet::new()));
                 builds.extend(&trial.builds);
@@ -207,7 +207,7 @@ impl<'a> Trials<'a> {
         trials: impl Iterator<Item = &'t TrialRecord>,
     ) -> BTreeMap<String, usize> {
         let mut counts = BTreeMap::new();
-        for trial in trials.filter(|trial| trial.note.counts) {
+        for trial in trials.filter(|trial| trial.is_rated()) {
             if let Some(release) = trial.features.release() {
                 *counts.entry(release.to_owned()).or_default() += 1;
             }

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::{Mutex, PoisonError};
 
-use keyquake_docker::ImageSource;
+use keyquake_docker::{Engine, ImageContent, ImageSource};
 use keyquake_operator::split_build;
 use keyquake_systems::{BuildFeature, SystemError, SystemName};
 
@@ -33,12 +34,15 @@ impl Programs {
         known.map(|known| &self.0[known].1)
     }
 
-    /// Returns whether the build of a release has a feature. This is unknown for a script or an image.
+    /// Returns whether the build of a release has a feature. This is unknown for a script or a compressed binary.
     pub fn detect(&self, system: SystemName, release: &str, feature: BuildFeature) -> Option<bool> {
-        match self.of(release)? {
-            ImageSource::Program(path) => keyquake_systems::system(system).detect(path, feature),
-            ImageSource::Named(_) => None,
-        }
+        let source = self.of(release)?;
+        let detector = keyquake_systems::system(system).feature_detector()?;
+        let features = match source {
+            ImageSource::Program(path) => detector(&std::fs::read(path).ok()?),
+            ImageSource::Named(name) => features_of_image(name, detector),
+        };
+        Some(features?.contains(&feature))
     }
 
     /// Fails if this host cannot run one of the binaries.
@@ -106,4 +110,24 @@ impl Programs {
             |known: &Option<String>| known.as_deref().map(str::to_ascii_lowercase) == release;
         self.0.iter().position(|(known, _)| is_same(known))
     }
+}
+
+/// Returns the features of the binary in an image. Reading it takes a container, so the result is cached by content.
+fn features_of_image(
+    name: &str,
+    detector: fn(&[u8]) -> Option<Vec<BuildFeature>>,
+) -> Option<Vec<BuildFeature>> {
+    static KNOWN: Mutex<BTreeMap<String, Option<Vec<BuildFeature>>>> = Mutex::new(BTreeMap::new());
+    let known = || KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+    let detected = Engine::with(async |engine| {
+        let image = ImageContent::of(engine, name).await?;
+        if let Some(features) = known().get(&image.digest()) {
+            return Ok(features.clone());
+        }
+        let features = image.inspect_programs(detector).await?;
+        known().insert(image.digest(), features.clone());
+        Ok(features)
+    });
+    // A missing engine or image is reported when the host is checked.
+    detected.ok()?
 }

@@ -31,7 +31,7 @@ impl Plan {
         ] {
             if let Some(release) = self.release_without(feature, binaries) {
                 anyhow::bail!(
-                    "the binary of release {release} does not support {feature}; use another build, or {advice}"
+                    "the build of release {release} does not support {feature}; use another build, or {advice}"
                 );
             }
         }

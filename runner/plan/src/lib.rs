@@ -26,7 +26,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use keyquake_cluster::{KmsKind, NetworkMode, NodeSpec, Wiring};
+use keyquake_cluster::{DiskKind, KmsKind, NetworkMode, NodeSpec, Wiring};
 use keyquake_invariants::Invariant;
 use keyquake_nemesis::{PlannedFault, Trigger, hits_clients, port_of, proxied_port};
 use keyquake_operator::{CATALOGUE, CallRequest, FlagChange, Leaders, Release, Roll};
@@ -270,6 +270,11 @@ impl Plan {
         self.faults.iter().any(|planned| planned.kind.needs_switch)
     }
 
+    /// Checks whether any fault impairs the links between clients and nodes.
+    pub fn impairs_clients(&self) -> bool {
+        self.faults.iter().any(hits_clients)
+    }
+
     /// Returns the network wiring that the plan's faults need. `nodes` is used to resolve port names.
     pub fn wiring(&self, nodes: &[NodeSpec]) -> Wiring {
         let name = self.faults.iter().find_map(proxied_port);
@@ -299,10 +304,18 @@ impl Plan {
         })
     }
 
+    /// Returns the kind of disk that each node needs.
+    pub fn disks(&self) -> DiskKind {
+        DiskKind {
+            bytes: self.cluster.disk.map(DiskSize::bytes),
+            has_power: self.needs_power(),
+        }
+    }
+
     /// Checks whether this process mounts disks for the nodes, and therefore needs its own mount namespace
     /// ([`enter_own_mounts`](keyquake_cluster::enter_own_mounts)).
     pub fn mounts_disks(&self) -> bool {
-        (self.cluster.disk.is_some() || self.needs_power()) && self.cluster.runtime.is_process()
+        self.disks().is_mounted() && self.cluster.runtime.is_process()
     }
 
     /// Rejects an inconsistent plan. [`Plan::check`] also checks the plan against the store and the workloads.
@@ -386,11 +399,6 @@ impl Plan {
                 planned.kind
             );
         }
-        ensure!(
-            self.cluster.runtime.is_process() || !self.faults.iter().any(hits_clients),
-            "links to clients cannot be impaired when the nodes run in containers, because clients use the host's \
-             network; remove `with`, or use the `process` runtime"
-        );
         let ports: BTreeSet<_> = self.faults.iter().filter_map(proxied_port).collect();
         ensure!(
             ports.len() < 2,

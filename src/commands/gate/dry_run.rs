@@ -7,38 +7,47 @@ use keyquake_campaigns::campaign::available::Available;
 use keyquake_campaigns::campaign::dry_run::{DiskUse, DryRun, PlannedTrial, drawn_from};
 use keyquake_campaigns::campaign::nightly::TRIAL_OVERHEAD;
 use keyquake_campaigns::gate::parts::of_shard;
-use keyquake_campaigns::gate::plans::{GatePlan, spares_per_trial};
+use keyquake_campaigns::gate::plans::{GatePlan, GatePlans, spares_per_trial};
 use keyquake_campaigns::gate::result::RANDOM;
-use keyquake_cluster::{NetworkMode, allow_own_networks};
 use keyquake_results::counted;
+use keyquake_runner::{HostSupport, MissingNeed};
 use keyquake_trials::Shard;
-use keyquake_trials::needs::{MissingNeed, Needs, missing, unusable_binaries};
+use keyquake_trials::setup::host_support;
 
 use super::input::GateInput;
+use crate::commands::campaign_preview::without_binary;
 use crate::exit::{Done, Failure, input};
 
+/// Prints the plans even if the gate would be refused, and then fails as the gate would.
 pub fn dry_run(gate: &GateInput<'_>, shard: Shard) -> Result<Done, Failure> {
+    let host = host_support(&gate.file.runtimes().map_err(input)?)?;
+    let mut plans = gate.plans(&host).map_err(input)?;
+    let prepared = gate.prepare(&mut plans, &host);
+    print(gate, plans, &host, shard)?;
+    prepared.map(|_| Done::Fine)
+}
+
+fn print(
+    gate: &GateInput<'_>,
+    plans: GatePlans,
+    host: &HostSupport,
+    shard: Shard,
+) -> anyhow::Result<()> {
     let file = &gate.file;
-    let network = allow_own_networks(NetworkMode::Auto)?;
-    let plans = gate.plans(&network).map_err(input)?;
     let all = of_shard(plans.all, shard, file.time);
     let (mut drawn, mut unused) = (BTreeMap::new(), BTreeMap::new());
     if file.gate.random > 0 {
         drawn = drawn_from(file);
-        unused = Available::on_this_host(file.system, &gate.builds.candidate, &network)
-            .unused(&file.combine);
+        unused = Available::on_this_host(
+            file.system,
+            &gate.builds.candidate,
+            host,
+            file.combine.runtimes(),
+        )
+        .unused(&file.combine);
     }
-    let needs = Vec::from_iter(all.iter().map(|one| Needs::of_plan(&one.name, &one.plan)));
-    let mut missing = missing(&needs, &network)?;
-    let runtime = file.combine.strictest_runtime();
-    for build in std::iter::once(&gate.builds.candidate).chain(&gate.builds.previous) {
-        missing.extend(unusable_binaries(build, file.system, runtime));
-    }
-    missing.extend(MissingNeed::binaries(gate.missing_releases.clone()));
-    missing.extend(plans.omitted.into_iter().map(|(name, why)| MissingNeed {
-        what: vec![name],
-        why,
-    }));
+    let mut missing = MissingNeed::by_reason(plans.omitted);
+    missing.extend(without_binary(&gate.missing_releases));
     let times = all.iter().map(|one| one.plan.time + TRIAL_OVERHEAD);
     let longest = times.clone().max().unwrap_or_default();
     let takes = (times.sum::<Duration>() / gate.parallel()).max(longest);
@@ -66,7 +75,7 @@ pub fn dry_run(gate: &GateInput<'_>, shard: Shard) -> Result<Done, Failure> {
     };
     if gate.args.json {
         println!("{}", serde_json::to_string_pretty(&dry_run)?);
-        return Ok(Done::Fine);
+        return Ok(());
     }
     print!("{dry_run}");
     let limit = humantime::format_duration(file.gate.limit);
@@ -103,5 +112,5 @@ pub fn dry_run(gate: &GateInput<'_>, shard: Shard) -> Result<Done, Failure> {
             more.join(", and ")
         );
     }
-    Ok(Done::Fine)
+    Ok(())
 }

@@ -15,10 +15,9 @@ use keyquake_campaigns::gate::plans::{GatePlans, spares_per_trial};
 use keyquake_campaigns::gate::report::TestedBuilds;
 use keyquake_campaigns::gate::result::{RANDOM, digest};
 use keyquake_campaigns::gate::session::GateOutline;
-use keyquake_cluster::NetworkKind;
 use keyquake_docker::ImageSource;
-use keyquake_plan::RuntimeName;
 use keyquake_results::shell_quote;
+use keyquake_runner::HostSupport;
 use keyquake_trials::binaries;
 use keyquake_trials::width::Width;
 
@@ -26,6 +25,7 @@ use crate::cli::GateArgs;
 use crate::cli::defaults;
 use crate::commands::quoted_options::quoted_options;
 use crate::commands::sharding::share_options;
+use crate::exit::{Failure, input, run_failure};
 
 /// The settings of a gate without a file.
 const DEFAULT_FILE: &str =
@@ -59,15 +59,14 @@ impl<'a> GateInput<'a> {
             Some(path) if path.exists() || !args.save_baseline => Baseline::read(path)?,
             _ => Baseline::default(),
         };
+        file.select_runtime(args.runtime, false);
         let builds = builds(args, &file)?;
         let mut configured = Untried::default();
         if file.gate.random > 0 {
             check_servers(&file.combine.kms)?;
             configured = Untried::for_random_trials(&file);
         }
-        if builds.has_images() && (file.combine.runtime.is_empty() || args.file.is_none()) {
-            file.combine.runtime = vec![RuntimeName::Docker];
-        }
+        file.select_runtime(args.runtime, builds.has_images());
         let missing_releases = drop_missing_releases(&mut file, &builds.candidate)?;
         Ok(GateInput {
             args,
@@ -105,7 +104,7 @@ impl<'a> GateInput<'a> {
         }
     }
 
-    pub fn plans(&self, network: &NetworkKind) -> anyhow::Result<GatePlans> {
+    pub fn plans(&self, host: &HostSupport) -> anyhow::Result<GatePlans> {
         let dir = self.path().parent().unwrap_or(Path::new(""));
         // A dry run only counts the replacements, which are slow to generate.
         let spares = if self.args.dry_run {
@@ -113,14 +112,21 @@ impl<'a> GateInput<'a> {
         } else {
             spares_per_trial(&self.file)
         };
-        GatePlans::of(
-            &self.file,
-            dir,
-            &self.builds,
-            network,
-            self.args.seed,
-            spares,
-        )
+        GatePlans::of(&self.file, dir, &self.builds, host, self.args.seed, spares)
+    }
+
+    /// Identifies the builds, and omits the plans that this host cannot run. Fails if the gate cannot run at all.
+    pub fn prepare(
+        &self,
+        plans: &mut GatePlans,
+        host: &HostSupport,
+    ) -> Result<GateIdentities, Failure> {
+        let identities = self
+            .builds
+            .identify(plans.all.iter().map(|one| &one.plan))
+            .map_err(input)?;
+        plans.fit_to_host(&self.builds, host).map_err(run_failure)?;
+        Ok(identities)
     }
 
     pub fn outline(
@@ -134,7 +140,12 @@ impl<'a> GateInput<'a> {
             digested.push((one.name.clone(), digest(&one.plan)?));
         }
         let omitted = plans.omitted.iter().map(|(name, _)| name.clone());
-        digested.extend(omitted.clone().map(|name| (name, String::new())));
+        digested.extend(
+            omitted
+                .clone()
+                .filter(|name| name != RANDOM)
+                .map(|name| (name, String::new())),
+        );
         let built_in = plans.all.iter().filter(|one| one.question.is_some());
         Ok(GateOutline {
             plans: digested,
@@ -150,7 +161,9 @@ impl<'a> GateInput<'a> {
             block_pre_existing: rules.block_pre_existing,
             suite: built_in
                 .map(|one| one.name.clone())
-                .chain(omitted)
+                .chain(omitted.filter(|name| {
+                    name != RANDOM && plans.listed.iter().all(|listed| listed != name)
+                }))
                 .collect(),
             is_random_optional: rules.suite.is_on(),
             blind_spots: plans
@@ -198,6 +211,7 @@ impl<'a> GateInput<'a> {
             ("--previous-binary", &args.previous_binary),
             ("--previous-image", &args.previous_image),
         ]));
+        argv.extend(args.runtime.map(|runtime| format!("--runtime {runtime}")));
         let results = shell_quote(args.results.root.as_os_str());
         argv.push(format!(
             "--seed {}{} --results {results}",
@@ -220,17 +234,14 @@ fn default_file(args: &GateArgs) -> anyhow::Result<CampaignFile> {
             .context("no store to test; pass --system, or a gate file")?,
     };
     file.known = defaults().known.clone().or(file.known);
-    file.combine.runtime.extend(defaults().runtime);
+    if args.candidate.image.is_empty() && args.previous_image.is_empty() {
+        file.combine.runtime.extend(defaults().runtime);
+    }
     Ok(file)
 }
 
 fn builds(args: &GateArgs, file: &CampaignFile) -> anyhow::Result<GateBuilds> {
-    let runtime = file
-        .combine
-        .runtime
-        .first()
-        .copied()
-        .unwrap_or(RuntimeName::Process);
+    let runtime = file.combine.runtimes()[0];
     let mut candidate = if args.file.is_some() && args.candidate.is_empty() {
         file.programs()?
     } else {

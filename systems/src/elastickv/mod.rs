@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use crate::addresses::GRPC;
 use crate::binaries::Programs;
 use crate::system::{System, SystemError, SystemOptions};
-use crate::{BuildFeature, StoreFacts, SystemName};
+use crate::{StoreFacts, SystemName};
 
 mod change;
 mod commands;
@@ -92,8 +92,8 @@ impl System for Elastickv {
         Arc::new(connect::Connector::new(self.name, nodes, canary))
     }
 
-    fn detect(&self, binary: &Path, feature: BuildFeature) -> Option<bool> {
-        features::detect(binary, feature)
+    fn feature_detector(&self) -> Option<crate::system::FeatureDetector> {
+        Some(features::detect)
     }
 
     fn operator(&self, nodes: &[NodeSpec]) -> Option<Arc<dyn Operator>> {

@@ -75,7 +75,7 @@ pub fn assess(
                     reason == why && work.outline.role(other) == PlanRole::Tolerated
                 }));
         if !is_tolerated {
-            let kind = if is_built_in || name == RANDOM {
+            let kind = if is_built_in || is_omitted || name == RANDOM {
                 ProblemKind::Inconclusive
             } else {
                 ProblemKind::Missing

@@ -37,11 +37,12 @@ pub fn overview(report: &GateReport) -> [Section; 9] {
     let problems = (report.problems.iter())
         .filter(|one| section_label(one).is_none() && !one.needs_time)
         .map(|one| {
-            vec![
-                one.name.as_str().into(),
-                shortened(&one.text, SHOWN).into(),
-                run_of(one),
-            ]
+            // Without a run, there is no other page with the rest of the error.
+            let text = one
+                .run
+                .as_ref()
+                .map_or_else(|| one.text.clone(), |_| shortened(&one.text, SHOWN));
+            vec![one.name.as_str().into(), text.into(), run_of(one)]
         });
     let accepted = |one: &AcceptedFinding| {
         let until = one.until.map_or("–".to_owned(), |until| until.to_string());

@@ -4,7 +4,6 @@ use keyquake_plan::{Encryption, RuntimeName};
 use keyquake_workloads::WorkloadOptions;
 
 use super::*;
-use crate::campaign::available::Available;
 use crate::findings::tracked::tests::trial;
 use crate::gate::suite::{SuiteOptions, suite};
 
@@ -20,7 +19,6 @@ fn forms(name: &str) -> PlanForms {
         rollback: false,
         kms: None,
         seed: 1,
-        available: &Available::new(system, |_| None),
     };
     let mut plans = suite(&options).unwrap().plans.into_iter();
     plans.find(|one| one.name == name).unwrap().forms

@@ -35,7 +35,6 @@ mod workloads;
 
 use anyhow::Context;
 use keyquake_cluster::KmsKind;
-use keyquake_nemesis::POWER_LOSS;
 use keyquake_plan::{Plan, RuntimeName};
 use keyquake_systems::{StoreFacts, SystemName};
 use keyquake_trials::situations::SITUATIONS;
@@ -45,7 +44,6 @@ pub use self::adapt::PlanForms;
 pub use self::form::{PlanForm, Weakening};
 pub use self::template::WeakerStep;
 use self::template::{Template, sources};
-use crate::campaign::available::Available;
 
 /// The build suffix of the previous release in the plans that run both builds.
 pub const PREVIOUS_BUILD: &str = "previous";
@@ -70,7 +68,6 @@ pub struct SuiteOptions<'a> {
     pub rollback: bool,
     pub kms: Option<SuiteKms>,
     pub seed: u64,
-    pub available: &'a Available,
 }
 
 #[derive(Clone, Debug)]
@@ -95,9 +92,9 @@ pub struct OmittedPlan {
 pub struct Suite {
     /// The most valuable plan comes first.
     pub plans: Vec<SuitePlan>,
-    /// The plans that this host cannot run.
+    /// The plans whose KMS server is not installed.
     pub omitted: Vec<OmittedPlan>,
-    /// The plans that no host can run with this store, these builds and this runtime.
+    /// The plans that no host can run with this store and these builds.
     pub inapplicable: Vec<OmittedPlan>,
 }
 
@@ -146,12 +143,7 @@ pub fn suite(options: &SuiteOptions<'_>) -> anyhow::Result<Suite> {
         let question = template.question.clone();
         let kms = options.kms.as_ref().filter(|_| template.needs_kms);
         let no_server = kms.and_then(|kms| kms.host_limit.clone());
-        if !options.runtime.is_process() && (plan.needs_power() || plan.cluster.disk.is_some()) {
-            // That is rare in CI, and a gate must test the same on every host.
-            let reason =
-                "in Docker, its disks need root on the engine's host; gate the binaries too";
-            suite.inapplicable.push(omitted(reason, vec![question]));
-        } else if let Some(reason) = no_server.or_else(|| host_limit(&plan, options.available)) {
+        if let Some(reason) = no_server {
             suite.omitted.push(omitted(&reason, vec![question]));
         } else {
             suite.plans.push(SuitePlan {
@@ -208,22 +200,4 @@ fn missing_option(
     } else {
         None
     }
-}
-
-/// Returns the reason why this host cannot inject one of the plan's faults.
-fn host_limit(plan: &Plan, available: &Available) -> Option<String> {
-    let is_process = plan.cluster.runtime.is_process();
-    // The container engine can cut links even if this process cannot create network namespaces.
-    let kinds = plan
-        .faults
-        .iter()
-        .map(|fault| fault.kind)
-        .filter(|kind| is_process || !kind.needs_links);
-    // A file trigger has the same requirements as a power loss.
-    let power = plan.needs_power().then_some(&POWER_LOSS);
-    kinds.chain(power).find_map(|kind| {
-        let mut excluded = available.excluded.iter();
-        let (reason, _) = excluded.find(|(_, names)| names.contains(&kind.name))?;
-        Some(reason.clone())
-    })
 }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use keyquake_nemesis::FaultKind;
 use keyquake_operator::{MemberChange, Release, Roll};
 use keyquake_plan::Encryption;
 use keyquake_workloads::{Protocol, WORKLOADS};
@@ -10,7 +9,7 @@ use keyquake_workloads::{Protocol, WORKLOADS};
 use super::template::SOURCES;
 use super::*;
 
-fn options(system: SystemName, available: &Available) -> SuiteOptions<'_> {
+fn options(system: SystemName) -> SuiteOptions<'static> {
     SuiteOptions {
         system,
         release: None,
@@ -19,14 +18,12 @@ fn options(system: SystemName, available: &Available) -> SuiteOptions<'_> {
         rollback: true,
         kms: None,
         seed: 7,
-        available,
     }
 }
 
 fn suite_of(system: &str, change: impl FnOnce(&mut SuiteOptions<'_>)) -> Suite {
     let system = system.parse().unwrap();
-    let available = Available::new(system, |_| None);
-    let mut options = options(system, &available);
+    let mut options = options(system);
     change(&mut options);
     suite(&options).unwrap()
 }
@@ -45,7 +42,6 @@ fn every_store_gets_plans_that_round_trip() {
             for SuitePlan { name, plan, .. } in suite.plans {
                 assert!(!plan.require.is_empty(), "{system} {name}");
                 assert_eq!((plan.seed, plan.cluster.runtime), (7, runtime));
-                assert!(runtime.is_process() || !plan.needs_power());
                 let text = plan.to_toml().unwrap();
                 assert_eq!(Plan::parse(&text).unwrap().to_toml().unwrap(), text);
             }
@@ -134,17 +130,6 @@ fn store_files_get_only_their_own_steps() {
         );
         assert!(suite.omitted.is_empty(), "{system}");
     }
-}
-
-#[test]
-fn reports_the_plans_that_the_host_cannot_run() {
-    let system = "reference".parse().unwrap();
-    let limit = |kind: &FaultKind| kind.needs_power.then(|| "no FUSE".to_owned());
-    let suite = suite(&options(system, &Available::new(system, limit))).unwrap();
-    assert!(suite.plans.iter().all(|one| !one.plan.needs_power()));
-    assert_eq!(suite.omitted[0].name, "power-loss");
-    assert_eq!(suite.omitted[0].reason, "no FUSE");
-    assert!(suite.omitted.iter().any(|one| one.name == "step-down"));
 }
 
 #[test]
@@ -282,16 +267,19 @@ fn every_situation_is_aimed_at_or_a_blind_spot() {
 }
 
 #[test]
-fn the_plans_that_docker_cannot_run_are_blind_spots() {
-    let docker = suite_of("etcd", |options| options.runtime = RuntimeName::Docker);
-    assert!(!names(&docker).contains(&"power-loss"));
-    for name in names(&suite_of("etcd", |_| {})) {
-        let is_blind = docker
-            .inapplicable
-            .iter()
-            .any(|one| one.name == name && !one.untested.is_empty());
-        assert!(is_blind != names(&docker).contains(&name), "{name}");
+fn both_runtimes_get_the_same_plans() {
+    for system in SystemName::names() {
+        let plans = |runtime| {
+            let plans = suite_of(system, |options| options.runtime = runtime).plans;
+            Vec::from_iter(plans.into_iter().map(|SuitePlan { name, mut plan, .. }| {
+                plan.cluster.runtime = RuntimeName::Process;
+                (name, plan.to_toml().unwrap())
+            }))
+        };
+        assert_eq!(plans(RuntimeName::Docker), plans(RuntimeName::Process));
     }
+    let docker = suite_of("etcd", |options| options.runtime = RuntimeName::Docker);
+    assert!(names(&docker).contains(&"power-loss"));
 }
 
 #[test]
@@ -345,11 +333,10 @@ fn manual_accounts_for_every_startup_guard() {
 #[test]
 fn membership_plan_without_a_supported_change_does_not_apply() {
     let system = "etcd".parse().unwrap();
-    let available = Available::new(system, |_| None);
     let mut store = keyquake_systems::facts(system);
     store.maintenance.as_mut().unwrap().member_changes = [MemberChange::AddVoter].into();
     let template = toml::from_str(include_str!("plans/membership.toml")).unwrap();
-    let forms = PlanForms::new(template, &store, &options(system, &available));
+    let forms = PlanForms::new(template, &store, &options(system));
     assert!(
         forms
             .plan(&PlanForm::new())

@@ -226,7 +226,7 @@ pub(super) fn check_target(details: &Table, target: &Target) -> Result<(), Strin
     }
 }
 
-/// Checks whether a fault affects links to clients. With containers, those links use the host's own network.
+/// Checks whether a fault affects links to clients.
 pub fn hits_clients(planned: &PlannedFault) -> bool {
     let with = planned.details.get(WITH.name);
     planned.kind.needs_switch && with.is_some_and(|with| with.as_str() != Some("nodes"))

@@ -11,7 +11,10 @@ use super::super::site::Site;
 use super::{finding_url, notes, run_url};
 
 pub fn page(site: &Site, overview: &Overview) -> Page {
-    let without_verdict = overview.runs.iter().filter(|run| run.verdict.is_none());
+    let without_verdict = overview
+        .runs
+        .iter()
+        .filter(|run| run.verdict.is_none() && run.trial.is_none());
     let active = active_runs(&active::read(
         &site.results,
         without_verdict.map(|run| &run.dir),

@@ -52,20 +52,29 @@ pub fn page(
     let body = html! {
         (header(overview, &open))
         main {
-            (timeline(&open, &invariants, query, medium))
+            @if failure(run).is_none() { (timeline(&open, &invariants, query, medium)) }
             (counterexamples(&open, &invariants))
             (verdicts(&invariants))
             (faults(&open))
             (evidence(&open, medium))
         }
     };
-    let label = run.verdict.map_or("no verdict", Verdict::as_str);
-    Page::new(format!("{label}, run {}", run.id()), DEPTH, body)
+    Page::new(format!("{}, run {}", label(run), run.id()), DEPTH, body)
+}
+
+/// Returns the error of a trial that failed to run.
+fn failure(run: &IndexedRun) -> Option<&str> {
+    let trial = run.trial.as_ref().filter(|_| run.verdict.is_none())?;
+    trial.note.failed.as_deref()
+}
+
+fn label(run: &IndexedRun) -> &'static str {
+    let missing = failure(run).map_or("no verdict", |_| "failed to run");
+    run.verdict.map_or(missing, Verdict::as_str)
 }
 
 fn header(overview: &Overview, open: &OpenRun) -> Markup {
     let run = &open.run;
-    let verdict_label = run.verdict.map_or("no verdict", Verdict::as_str);
     let class = run.verdict.unwrap_or(Verdict::Inconclusive).as_str();
     let causes = open
         .judgement
@@ -83,14 +92,15 @@ fn header(overview: &Overview, open: &OpenRun) -> Markup {
         header {
             h1 { "Run " (run.id()) }
             div.banner.(class) {
-                p.word { (verdict_label) }
+                p.word { (label(run)) }
                 @for cause in causes.take(FINDINGS) {
                     @if let Some(name) = &cause.name { p { strong { (name) } } }
                     p { (keyquake_results::invariant_label(&cause.invariant)) " " (cause.anomaly) ": " (cause.explanation) }
                 }
-                @if run.verdict.is_none() { p { "The run is still in progress or was interrupted. To check it, run:" } (command(&format!("keyquake check {}", shell_quote(run.id().as_ref())))) }
+                @if let Some(error) = failure(run) { @for line in error.lines() { p { (line) } } }
+                @else if run.verdict.is_none() { p { "The run is still in progress or was interrupted. To check it, run:" } (command(&format!("keyquake check {}", shell_quote(run.id().as_ref())))) }
                 @if let Some(problem) = &run.problem { p { (problem) } }
-                @if !run.has_data { p.soft { "This run's history and node disks were removed or are missing." } }
+                @if !run.has_data && failure(run).is_none() { p.soft { "This run's history and node disks were removed or are missing." } }
             }
             nav aria-label="Files" {
                 @for (file, name) in files { a href=(file) { (name) } }

@@ -77,10 +77,13 @@ fn builds(run: &RunInfo) -> Markup {
             binary.releases.iter().map(String::as_str).collect(),
         ));
     }
-    for image in &run.images {
-        match builds.iter_mut().find(|(_, digest, _)| *digest == image.id) {
+    for image in run.given_images() {
+        match builds
+            .iter_mut()
+            .find(|(_, digest, _)| *digest == image.identity())
+        {
             Some((_, _, releases)) => releases.push(&image.release),
-            None => builds.push((&image.name, &image.id, vec![&image.release])),
+            None => builds.push((&image.name, image.identity(), vec![&image.release])),
         }
     }
     html! {

@@ -43,7 +43,6 @@ impl Allowed {
             }
             Some(NetworkKind::Container { .. }) | None => true,
         });
-        let power = power && cluster.runtime.is_process();
         let has_kms = cluster.kms.is_some();
         let fault_args = list("--faults", &options.faults)?;
         let (operator, named) = operator::split(&fault_args)?;

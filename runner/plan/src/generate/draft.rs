@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::ensure;
-use keyquake_nemesis::{PlannedFault, hits_clients};
+use keyquake_nemesis::PlannedFault;
 use keyquake_operator::{Release, UNNAMED_RELEASE};
 use keyquake_systems::StoreFacts;
 use keyquake_workloads::{Load, REGISTER, Target, Workload, WorkloadOptions};
@@ -115,14 +115,6 @@ impl<'a> Draft<'a> {
 
     pub fn finish(self) -> Plan {
         let mut plan = self.plan;
-        if !plan.cluster.runtime.is_process() {
-            // With containers, links to clients can't be impaired, so use the links between nodes instead.
-            let of_clients = plan
-                .faults
-                .iter_mut()
-                .filter(|planned| hits_clients(planned));
-            of_clients.for_each(|planned| drop(planned.details.remove("with")));
-        }
         if self.allowed.names.is_empty() && next_key::can_rotate_key(&plan) {
             next_key::append_rotation(&mut plan);
         }

@@ -46,7 +46,7 @@ pub struct PlanOptions {
 pub struct HostCapabilities<'a> {
     /// The network that runs use. `None` allows all faults.
     pub network: Option<&'a NetworkKind>,
-    /// Whether processes can [lose power](keyquake_cluster::can_lose_power).
+    /// Whether the nodes can have disks that support power losses and file triggers.
     pub power: bool,
 }
 

@@ -51,10 +51,8 @@ impl<'a, 'b> TrialScript<'a, 'b> {
         last_heal(self.draft.plan.time).saturating_sub(self.at)
     }
 
-    /// A campaign mounts the disks for file triggers only if its faults need them too.
     pub fn has_file_triggers(&self) -> bool {
-        let allowed = &self.draft.allowed;
-        allowed.has_disks && allowed.faults.iter().any(|kind| kind.needs_power)
+        self.draft.allowed.has_disks
     }
 
     /// Returns the allowed faults that match, in random order.

@@ -41,8 +41,8 @@ impl InitialSetup {
     pub fn of(info: RunInfo) -> Self {
         let mut digests = BTreeMap::from_iter(
             info.images
-                .into_iter()
-                .map(|image| (image.release, image.id)),
+                .iter()
+                .map(|image| (image.release.clone(), image.identity().to_owned())),
         );
         for binary in info.binaries {
             digests.extend(
