@@ -151,7 +151,7 @@ docker_responds || start_docker ||
 is_root || skip 'test(as_root::) | package(forgetful-disk)' "some tests need root"
 is_root || unshare --user --map-root-user --net true 2>/dev/null ||
     skip 'binary(live-failures)' "network namespaces need root or unprivileged user namespaces"
-[ -w /dev/fuse ] || skip 'test(/fuse_disk|^crash_points::/) | package(forgetful-disk)' "/dev/fuse is not writable"
+[ -w /dev/fuse ] || skip 'test(/fuse_disk|^crash_points::/) - test(/^docker::/) | package(forgetful-disk)' "/dev/fuse is not writable"
 [ -w /dev/net/tun ] || skip 'test(/^links::/)' "/dev/net/tun is not writable"
 grep -qw xfs /proc/filesystems || modprobe xfs 2>/dev/null || skip 'test(xfs)' "the kernel does not support XFS"
 [ -f "${KEYQUAKE_CORPORA:-../shared/corpora}/MANIFEST.md" ] ||
@@ -160,6 +160,7 @@ grep -qw xfs /proc/filesystems || modprobe xfs 2>/dev/null || skip 'test(xfs)' "
 # The global limit on concurrent clusters. A cluster mostly waits, and takes about a third of a core.
 export NEXTEST_TEST_THREADS=${NEXTEST_TEST_THREADS:-$((3 * $(nproc)))}
 export KEYQUAKE_TEST_RETRIES=$TMPDIR/retries
+install -m 666 /dev/null "$KEYQUAKE_TEST_RETRIES"
 export KEYQUAKE_TEST_CONTROLS=$TMPDIR/controls
 cargo build --profile test --locked --workspace --example run
 status=0

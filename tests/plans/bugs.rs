@@ -20,9 +20,13 @@ const OFTEN_MISSED: [&str; 3] = [
 /// Bugs that need a power loss or a failing disk. `./test --live` runs them in addition to one bug per invariant.
 const DISK_BUGS: [&str; 2] = ["sidecar-not-synced", "failed-sync-ignored"];
 
-/// The bugs that `./test --live` also runs in containers. One disables a startup guard, and the other allows a cutover
-/// although a member is not configured for encryption.
-const CONTAINER_BUGS: [&str; 2] = ["guard-skips-kek", "capable-without-flag"];
+/// The bugs that `./test --live` also runs in containers. They disable a startup guard, allow a cutover although a member
+/// is not configured for encryption, and ignore a disk error.
+const CONTAINER_BUGS: [&str; 3] = [
+    "guard-skips-kek",
+    "capable-without-flag",
+    "failed-sync-ignored",
+];
 
 /// Bugs that a generated plan exposes, as in `keyquake run --bug NAME`.
 const DEFAULT_PLAN_BUGS: [&str; 3] = ["stale-read", "lost-write", "double-apply"];

@@ -18,14 +18,13 @@ pub fn short_name(path: &str) -> &str {
     path.trim_start_matches("plans/").trim_end_matches(".toml")
 }
 
-/// Returns a version of the plan that runs in containers, if `path` is a rollout plan. Only those plans are tested in
-/// both runtimes.
+/// Returns a version of the plan that runs in containers, if it is a rollout plan, or has faults that the helper
+/// container injects. Only those plans are tested in both runtimes.
 pub fn in_containers(path: &str) -> Option<Plan> {
-    path.starts_with("plans/rollout/").then(|| {
-        let mut plan = read(path);
-        plan.cluster.runtime = RuntimeName::Docker;
-        plan
-    })
+    let mut plan = read(path);
+    plan.cluster.runtime = RuntimeName::Docker;
+    let needs_helper = plan.disks().is_mounted() || plan.impairs_clients();
+    (needs_helper || path.starts_with("plans/rollout/")).then_some(plan)
 }
 
 /// Writes `plan` to the test directory and returns its path.
@@ -45,8 +44,9 @@ pub fn test(name: String, plan: Plan, body: impl FnOnce(Plan) + Send + 'static) 
 
 fn is_supported(plan: &Plan) -> bool {
     let fuse = || fs::File::options().write(true).open("/dev/fuse");
-    (!plan.mounts_disks() || fuse().is_ok())
-        && (!plan.needs_switch() || check_devices().is_ok())
-        && (!plan.needs_groups() || Groups::possible().is_ok())
-        && (!plan.needs_clocks() || check_clocks().is_ok())
+    !plan.cluster.runtime.is_process()
+        || (!plan.mounts_disks() || fuse().is_ok())
+            && (!plan.needs_switch() || check_devices().is_ok())
+            && (!plan.needs_groups() || Groups::possible().is_ok())
+            && (!plan.needs_clocks() || check_clocks().is_ok())
 }

@@ -1,4 +1,8 @@
-//! Runs in containers. These tests need a Docker daemon.
+//! Runs in containers. These tests need a Docker daemon, and `./test` runs them without root.
+
+mod campaign;
+mod gate;
+mod restricted;
 
 use keyquake_test_support::{Scene, leftovers, run_dirs};
 use std::path::Path;
@@ -157,6 +161,16 @@ mod slow {
         for image in ["in image keyquake:6a-", "in image keyquake:6b-"] {
             assert!(log.contains(image), "{image} in {log}");
         }
+    }
+
+    #[test]
+    fn every_crash_point_is_hit_in_containers() {
+        let line = "crash-points rotate-storage --runtime docker --by power-loss --json";
+        let output = Scene::new().run(&Vec::from_iter(line.split(' ')));
+        assert_eq!(output.code, 0, "{}", output.stderr);
+        let points = output.json();
+        let points = points.as_array().expect("a list");
+        assert!(points.len() > 3 && points.iter().all(|point| point["hit"] == true));
     }
 
     #[test]
