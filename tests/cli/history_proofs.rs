@@ -199,3 +199,48 @@ fn json_keeps_the_cycles_and_omits_proofs_that_the_level_allows() {
         );
     }
 }
+
+#[test]
+fn small_histories_get_the_right_name_and_verdict() {
+    let entry = |process: u8, kind: &str, rest: &str| {
+        format!("{{:process {process}, :type :{kind}, {rest}}}\n")
+    };
+    let operation =
+        |process, rest: &str| entry(process, "invoke", rest) + &entry(process, "ok", rest);
+    for (history, options, code, text) in [
+        (
+            operation(0, ":f :read, :value 6") + &operation(1, ":f :write, :value 6"),
+            "register",
+            1,
+            "future-read",
+        ),
+        (
+            operation(0, ":f :txn, :value [[:append 1 1] [:r 1 []]]")
+                + &operation(0, ":f :txn, :value [[:r 1 [1]]]"),
+            "list-append --level repeatable-read",
+            0,
+            "`internal`",
+        ),
+        (
+            entry(0, "ok", ":index 7001, :f :txn, :value [[:append 1 9]]")
+                + &entry(1, "ok", ":index 7040, :f :txn, :value [[:r 1 [8 9]]]"),
+            "list-append --level serializable",
+            3,
+            "7001",
+        ),
+    ] {
+        let scene = Scene::new();
+        scene.file("history.edn", history);
+        let args = Vec::from_iter(
+            ["check", "history.edn", "--model"]
+                .into_iter()
+                .chain(options.split(' ')),
+        );
+        let output = scene.run(&args);
+        assert!(
+            output.code == code && output.stdout.contains(text),
+            "{}",
+            output.stdout
+        );
+    }
+}

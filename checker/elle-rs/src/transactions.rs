@@ -288,6 +288,12 @@ fn check_as_given(
     report.keys = keys;
     report.vacuous = vacuous(store, &report, mode);
     report.notes.extend(note);
+    if store.contradicts() && !options.level.forbids("internal") {
+        report.notes.push(format!(
+            "a read contradicts an earlier step of its own transaction (`internal`), which {} allows",
+            options.level
+        ));
+    }
     if read.others > 0 {
         report.notes.push(format!(
             "skipped {} outside of transactions",

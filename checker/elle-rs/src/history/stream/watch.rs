@@ -91,9 +91,13 @@ impl Watch {
     }
 
     /// Returns the index of the first entry if that index implies that earlier entries are missing. This applies only
-    /// if all entries are numbered consecutively.
+    /// if all entries are numbered consecutively, or if omitted invocations cannot explain the index.
     pub fn cut_at(&self) -> Option<i64> {
+        const CLIENTS_MAX: i64 = 1_000;
         let first = self.first_index.filter(|&first| first > 1)?;
+        if self.has_only_completions() && self.index_back.is_none() && first > CLIENTS_MAX {
+            return Some(first);
+        }
         let is_contiguous = !self.unindexed && self.index_back.is_none();
         (is_contiguous && self.index? - first == self.entries - 1).then_some(first)
     }

@@ -72,7 +72,7 @@ pub(super) fn finding(describe: &Describe<'_>, cause: &Cause) -> Finding {
     let anomaly = match cause {
         _ if describe.is_of_run() => anomaly,
         Cause::Circle { .. } => "circular-update",
-        Cause::Backwards { .. } | Cause::Crossed { .. } => "stale-read",
+        Cause::Crossed { .. } => "stale-read",
         _ => anomaly,
     };
     describe.finding(anomaly, &ids, explanation)
@@ -247,8 +247,8 @@ impl Explain<'_> {
         let value = self.value(first);
         if !self.is_read(first) {
             let explanation = format!(
-                "{what_then} completed{completed}, before {what_first} started{start_time}, but the earlier operation \
-                 had already observed {value} or a later value",
+                "{what_then} completed{completed}, before {what_first} started{start_time}, yet it saw {value} or a \
+                 later value",
             );
             return ("future-read", explanation, ids);
         }

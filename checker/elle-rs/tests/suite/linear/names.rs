@@ -51,7 +51,7 @@ fn counter_and_set_anomaly_names_are_stable() {
 fn register_anomaly_names_are_stable() {
     let expected = [
         (
-            "stale-read",
+            "future-read",
             vec![("read", "nil", "1"), ("write", "1", "1")],
         ),
         (
