@@ -292,15 +292,6 @@ impl Changes {
         self.list.iter().map(|entry| entry.number)
     }
 
-    /// Returns the journal sequence number of the latest rename.
-    pub fn last_rename(&self) -> Option<u64> {
-        let last = self
-            .list
-            .iter()
-            .rfind(|entry| matches!(entry.change, Change::Renamed { .. }));
-        last.map(|entry| entry.number)
-    }
-
     /// Makes the directory entries of synced files durable, for file systems that guarantee this.
     pub fn keep_synced(&mut self) -> io::Result<()> {
         self.settle(true, |entry| entry.is_synced)

@@ -1,6 +1,7 @@
 //! Models of what real file systems preserve after a power loss.
 
 use std::fmt;
+use std::time::Duration;
 
 /// The sector size. Disks write each sector atomically.
 pub const SECTOR: usize = 512;
@@ -30,6 +31,11 @@ impl FileSystem {
     /// another file.
     pub(crate) fn flushes(self) -> bool {
         self == Self::Ext4
+    }
+
+    /// Returns the longest time that a change stays uncommitted: the default interval, which the kernel rounds up.
+    pub(crate) fn commits_within(self) -> Duration {
+        Duration::from_secs(if self == Self::Ext4 { 6 } else { 31 })
     }
 
     pub(crate) fn writes_in_place(self) -> bool {

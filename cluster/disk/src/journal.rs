@@ -7,9 +7,6 @@ use std::time::{Duration, Instant};
 use crate::file_system::FileSystem;
 use crate::lock::lock;
 
-/// The maximum time that a change stays uncommitted. ext4 commits 5 s after the first uncommitted change (`commit=5`),
-/// and rounds that deadline up.
-const WRITTEN_WITHIN: Duration = Duration::from_secs(6);
 /// The granularity of modification times at 100 Hz, the lowest tick rate that Linux supports.
 const TICK: Duration = Duration::from_millis(10);
 
@@ -24,16 +21,18 @@ pub struct Journal {
 #[derive(Debug, Default)]
 struct Written {
     by_syncs: u64,
-    by_time: u64,
-    /// The sequence number of a past change, and a time by which it had been made. The change is known to be committed
-    /// once [`WRITTEN_WITHIN`] has passed since that time.
-    earlier: Option<(u64, Instant)>,
+    /// Indexed like [`FileSystem::ALL`].
+    by_time: [Commits; FileSystem::ALL.len()],
     /// The time of the latest change.
     changed: Option<Instant>,
 }
 
-fn is_old(at: Instant) -> bool {
-    at.elapsed() > WRITTEN_WITHIN
+/// The periodic commits of one file system.
+#[derive(Debug, Default)]
+struct Commits {
+    until: u64,
+    /// The sequence number of a past change, and a time by which it had been made.
+    earlier: Option<(u64, Instant)>,
 }
 
 impl Journal {
@@ -57,32 +56,41 @@ impl Journal {
 
     /// Returns the latest change that is guaranteed to be committed.
     pub fn written(&self, file_system: FileSystem) -> u64 {
-        let by_time = self.written_by_time();
-        if file_system.syncs_journal() {
-            by_time.max(lock(&self.written).by_syncs)
+        let mut written = lock(&self.written);
+        self.write_old(&mut written);
+        let by_syncs = if file_system.syncs_journal() {
+            written.by_syncs
         } else {
-            by_time
-        }
+            0
+        };
+        written.by_time[file_system as usize].until.max(by_syncs)
     }
 
-    /// Returns the latest change that is old enough to be committed without a sync.
+    /// Returns the latest change that is old enough to be committed without a sync, on every file system.
     pub fn written_by_time(&self) -> u64 {
         let mut written = lock(&self.written);
         self.write_old(&mut written);
-        written.by_time
+        written
+            .by_time
+            .iter()
+            .map(|commits| commits.until)
+            .min()
+            .unwrap_or_default()
     }
 
     fn write_old(&self, written: &mut Written) {
-        let latest = self.latest();
-        if written.changed.is_some_and(is_old) {
-            written.by_time = latest;
+        let (latest, now) = (self.latest(), Instant::now());
+        for (commits, file_system) in written.by_time.iter_mut().zip(FileSystem::ALL) {
+            let is_old =
+                |at: Instant| now.saturating_duration_since(at) > file_system.commits_within();
+            if written.changed.is_some_and(is_old) {
+                commits.until = latest;
+            }
+            if let Some((change, _)) = commits.earlier.take_if(|(_, at)| is_old(*at)) {
+                commits.until = commits.until.max(change);
+            }
+            commits.earlier.get_or_insert((latest, now));
         }
-        match written.earlier {
-            Some((_, at)) if !is_old(at) => return,
-            Some((change, _)) => written.by_time = written.by_time.max(change),
-            None => {}
-        }
-        written.earlier = Some((latest, Instant::now()));
     }
 }
 
@@ -136,5 +144,20 @@ impl LatestChanges {
     /// sync.
     pub fn synced(&mut self) -> bool {
         std::mem::take(&mut self.has_new_names)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_file_system_commits_at_its_own_interval() {
+        for (age_s, expected) in [(1, [0, 0, 0]), (15, [1, 0, 0]), (32, [1, 1, 1])] {
+            let journal = Journal::default();
+            journal.add();
+            lock(&journal.written).changed = Instant::now().checked_sub(Duration::from_secs(age_s));
+            assert_eq!(FileSystem::ALL.map(|one| journal.written(one)), expected);
+        }
     }
 }

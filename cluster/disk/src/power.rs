@@ -56,7 +56,12 @@ impl Files {
             match loss {
                 Loss::Unsynced => unsynced.lose(file)?,
                 Loss::Like(file_system, seed) => {
-                    let mut chooser = Chooser::new(file_system, seed ^ node.id);
+                    // Inode numbers differ between runs.
+                    let name = node.path().into_os_string().into_encoded_bytes();
+                    let seed = name
+                        .iter()
+                        .fold(seed, |seed, byte| seed.wrapping_mul(257) ^ u64::from(*byte));
+                    let mut chooser = Chooser::new(file_system, seed);
                     let writes = unsynced.recent_writes(file)?;
                     unsynced.lose_some(file, file_system, journal, &mut chooser)?;
                     if any_is_torn(&writes, file)? {
@@ -79,12 +84,9 @@ impl Files {
         changes: &mut Changes,
         file_system: FileSystem,
     ) -> io::Result<Vec<u64>> {
-        let mut written = self.journal.written(file_system);
+        let written = self.journal.written(file_system);
         if !file_system.syncs_journal() {
             changes.keep_synced()?;
-            // Any later sync persists the rename of a synced file, unless the journal was committed between that
-            // file's sync and its rename. Losing a rename therefore implies a commit just before it.
-            written = written.max(changes.last_rename().map_or(0, |number| number - 1));
         }
         let mut numbers: BTreeSet<u64> = changes.numbers().collect();
         for node in self.nodes.all() {

@@ -163,7 +163,7 @@ fn btrfs_sync_does_not_commit_earlier_files() {
 }
 
 #[test]
-fn btrfs_loses_only_the_last_rename_of_a_synced_file() {
+fn btrfs_can_lose_every_rename_that_no_sync_has_logged() {
     let make = |dir: &Path| {
         for name in ["first", "second"] {
             let temporary = dir.join(name).with_extension("tmp");
@@ -182,7 +182,7 @@ fn btrfs_loses_only_the_last_rename_of_a_synced_file() {
         FileSystem::Btrfs,
         make,
         inspect,
-        &["true false", "true true"],
+        &["false false", "true false", "true true"],
     );
 }
 
@@ -194,4 +194,22 @@ fn overwritten_page_can_be_torn() {
         leaves(file_system, write, inspect, &["AAAA", "ABAA", "A?AA"]);
     }
     leaves(FileSystem::Btrfs, write, inspect, &["AAAA", "ABAA"]);
+}
+
+#[test]
+fn a_seed_selects_the_same_damage_on_every_disk() {
+    let damage = |bench: Bench| {
+        let files = Vec::from_iter((0..9).map(|number| bench.at.join(number.to_string())));
+        for file in &files {
+            fs::write(file, [b'A'; 4 * PAGE]).unwrap();
+            sync(file);
+        }
+        files
+            .iter()
+            .for_each(|file| write_at(file, 0, &[b'B'; 4 * PAGE]));
+        bench.lose_power(Loss::Like(FileSystem::Ext4, 7));
+        Vec::from_iter(files.iter().map(|file| pages(file)))
+    };
+    let [one, other] = [Bench::new(), Bench::new()].map(damage);
+    assert_eq!(one, other);
 }
