@@ -38,6 +38,8 @@ pub static REGISTER: Workload = Workload {
 
 /// The maximum number of times that a workload repeats rejected values.
 const REPEATS: u32 = 8;
+/// At most one of this many values goes to a key of its own.
+const STEP_MIN: Value = 4;
 
 pub struct Register {
     rng: ChaCha8Rng,
@@ -53,7 +55,9 @@ pub struct Register {
     next_value: Value,
     /// The lasting values that have yet to be written, smallest first.
     lasting: std::vec::IntoIter<Value>,
-    /// The key for the next lasting or repeated value. These keys follow the ordinary ones.
+    /// The number of the next value that goes to a key of its own.
+    next_written_once: Value,
+    /// The key for the next value that is never overwritten. These keys follow the ordinary ones.
     next_key: Key,
     repeats_left: u32,
 }
@@ -77,6 +81,7 @@ impl Register {
             emptied: Vec::new(),
             next_value: 1,
             lasting: varied::lasting(options).into_iter(),
+            next_written_once: (options.rate * WRITES).ceil().max(STEP_MIN as f64) as Value,
             next_key: first_key + u64::from(options.keys),
             repeats_left: if options.large_values && options.clients == 1 {
                 REPEATS
@@ -121,6 +126,19 @@ impl Register {
         }
         let value = self.lasting.next()?;
         self.next_key += 1;
+        Some(Action::Write { key, value })
+    }
+
+    /// Returns a write to a new key, if one is due. The other keys are soon overwritten, which would make lost data look
+    /// like a stale read. These writes become rarer as the run goes on, so that the final reads stay short.
+    fn next_once(&mut self) -> Option<Action> {
+        let (key, value) = (self.next_key, self.next_value);
+        if value < self.next_written_once {
+            return None;
+        }
+        self.next_written_once = value + ((self.rate / 4.0) as Value).max(value / 20).max(STEP_MIN);
+        self.next_key += 1;
+        self.next_value += 1;
         Some(Action::Write { key, value })
     }
 
@@ -178,7 +196,10 @@ impl Register {
 
 impl Generator for Register {
     fn next(&mut self, seen: &KnownValues) -> Option<Operation> {
-        let write = self.next_repeat(seen).or_else(|| self.next_lasting());
+        let write = self
+            .next_repeat(seen)
+            .or_else(|| self.next_lasting())
+            .or_else(|| self.next_once());
         Some(write.unwrap_or_else(|| self.next_action(seen)).into())
     }
 
@@ -193,6 +214,22 @@ mod tests {
 
     use super::*;
     use crate::client_error::ClientErrorKind::Rejected;
+
+    #[test]
+    fn writes_some_keys_once_throughout_a_run() {
+        let (options, rng) = (WorkloadOptions::of(&REGISTER), ChaCha8Rng::seed_from_u64(1));
+        let mut register = Register::new(&options, Capabilities::NONE, 0, rng);
+        let minute =
+            (0..60 * 300).filter_map(|_| register.next(&KnownValues::default())?.changed());
+        let once = Vec::from_iter(minute.filter(|(key, _)| *key >= 8));
+        assert!((40..80).contains(&once.len()), "{}", once.len());
+        assert!(
+            once.iter()
+                .zip(8..)
+                .all(|((key, _), expected)| *key == expected)
+        );
+        assert!(once[0].1 < 200 && once[once.len() - 1].1 > 9_000);
+    }
 
     #[test]
     fn rejected_value_is_repeated_on_new_keys() {
