@@ -29,6 +29,7 @@ program=$files/keyquake
 mkdir -p "$files/completions"
 install --strip -m 755 target/release/keyquake "$program"
 install -m 644 CHANGELOG.md LICENSE-APACHE LICENSE-MIT README.md "$files"
+install -m 755 scripts/unpack-disks.sh "$files"
 scripts/notices.py "$files/notices"
 "$program" man-pages "$files/man" >/dev/null
 for shell in bash fish zsh; do
@@ -53,6 +54,7 @@ install -D -m 644 -t "$share/man/man1" "$files"/man/*.1
 gzip -9n "$share"/man/man1/*.1
 install -D -m 644 LICENSE-MIT "$documents/copyright"
 install -D -m 644 -t "$documents" CHANGELOG.md LICENSE-APACHE README.md
+install -D -m 755 -t "$share/keyquake" scripts/unpack-disks.sh
 install -D -m 644 -t "$documents/notices" "$files"/notices/*
 gzip -9n >"$documents/changelog.gz" <<EOF
 keyquake ($package_version) unstable; urgency=medium

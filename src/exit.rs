@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use keyquake_judge::Verdict;
 use keyquake_runner::{RunError, RunErrorKind, with_causes};
+use keyquake_systems::trust::Untrusted;
 use keyquake_terminal as terminal;
 
 use crate::cli::defaults;
@@ -33,7 +34,11 @@ pub enum Failure {
 
 impl<E: Into<anyhow::Error>> From<E> for Failure {
     fn from(error: E) -> Self {
-        Failure::Suite(error.into())
+        let error = error.into();
+        if error.is::<Untrusted>() {
+            return Failure::Input(error);
+        }
+        Failure::Suite(error)
     }
 }
 

@@ -4,6 +4,8 @@ mod clocks;
 mod freeze;
 mod impair;
 
+use std::collections::BTreeSet;
+use std::io;
 use std::sync::Arc;
 use std::sync::{Mutex as StdMutex, PoisonError, Weak};
 use std::time::{Duration, Instant};
@@ -48,6 +50,15 @@ pub enum ClusterError {
     StillUp { node: String, status: NodeStatus },
 }
 
+/// Lets the owner of a cluster take part in each start of a node.
+pub trait StartHook: Send + Sync {
+    /// Adjusts the spec for one start.
+    fn prepare(&self, spec: &mut NodeSpec) -> io::Result<()>;
+
+    /// Receives the error if the host could not start the node's process, which says nothing about the store.
+    fn failed(&self, error: &RuntimeError);
+}
+
 /// A set of nodes that can be started, disrupted and healed. Nodes are identified by their zero-based position. All
 /// methods take `&self`, so a cluster can be shared in an [`Arc`].
 pub struct Cluster {
@@ -56,10 +67,13 @@ pub struct Cluster {
     journal: Arc<Journal>,
     disks: Option<Arc<Disks>>,
     kms: Option<Arc<Kms>>,
+    hook: Option<Arc<dyn StartHook>>,
     nodes: Vec<Mutex<Node>>,
     ids: Vec<String>,
     /// The intended state of the links, as set by faults.
     wanted: StdMutex<Matrix>,
+    /// The PIDs of the processes that were sent SIGTERM.
+    stopped: StdMutex<BTreeSet<u32>>,
 }
 
 /// The state of a node. It is locked during each action on the node, so that actions never interleave.
@@ -112,8 +126,10 @@ impl Cluster {
             runtime,
             network,
             journal,
+            stopped: StdMutex::default(),
             disks: None,
             kms: None,
+            hook: None,
         })
     }
 
@@ -126,6 +142,11 @@ impl Cluster {
     /// Gives each node access to a KMS.
     pub fn with_kms(mut self, kms: Arc<Kms>) -> Self {
         self.kms = Some(kms);
+        self
+    }
+
+    pub fn with_start_hook(mut self, hook: Arc<dyn StartHook>) -> Self {
+        self.hook = Some(hook);
         self
     }
 
@@ -272,6 +293,15 @@ impl Cluster {
         Ok(self.runtime.status(&locked.spec.id))
     }
 
+    /// Returns whether keyquake has asked this process to shut down.
+    pub fn was_stopped(&self, pid: u32) -> bool {
+        self.stopped().contains(&pid)
+    }
+
+    fn stopped(&self) -> std::sync::MutexGuard<'_, BTreeSet<u32>> {
+        self.stopped.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Stops all nodes concurrently at the end of a run. A failure to stop one node does not affect the others. The
     /// network is torn down when it is dropped.
     pub async fn shutdown(self: &Arc<Self>, grace: Duration) -> Result<(), ClusterError> {
@@ -357,7 +387,8 @@ impl Cluster {
 
     fn publish_process(&self, node: &Node) {
         let subscriber = node.subscriber.as_ref().and_then(|weak| weak.upgrade());
-        if let Some((subscriber, exit)) = subscriber.zip(self.runtime.exit(&node.spec.id)) {
+        if let Some((subscriber, mut exit)) = subscriber.zip(self.runtime.exit(&node.spec.id)) {
+            exit.pid = self.runtime.liveness(&node.spec.id).pid();
             let _ = subscriber.send((node.spec.index, exit));
         }
     }
@@ -425,7 +456,9 @@ impl Cluster {
         if let Some(kms) = &self.kms {
             spec.launch.env.extend(kms.environment(spec.index));
         }
-        let pid = self.runtime.start(&spec).await?;
+        let pid = self.start_process(spec).await?;
+        // A long run can reuse a PID.
+        self.stopped().remove(&pid);
         node.starts += 1;
         self.publish_process(node);
         self.keep_clocks(node).await;
@@ -437,7 +470,31 @@ impl Cluster {
         Ok(pid)
     }
 
+    async fn start_process(&self, mut spec: NodeSpec) -> Result<u32, RuntimeError> {
+        let Some(hook) = &self.hook else {
+            return self.runtime.start(&spec).await;
+        };
+        let started = match hook.prepare(&mut spec) {
+            Ok(()) => self.runtime.start(&spec).await,
+            Err(source) => Err(RuntimeError::Io {
+                node: spec.id,
+                what: "start",
+                source,
+            }),
+        };
+        match &started {
+            // A fault may have broken the node's disk.
+            Ok(_)
+            | Err(RuntimeError::AlreadyUp { .. } | RuntimeError::Directory { role: "data", .. }) => {
+            }
+            Err(error) => hook.failed(error),
+        }
+        started
+    }
+
     async fn stop_locked(&self, node: &mut Node, grace: Duration) -> Result<(), ClusterError> {
+        let pid = self.runtime.liveness(&node.spec.id).pid();
+        self.stopped().extend(pid);
         match self.runtime.stop(&node.spec.id, grace).await {
             Ok(_) | Err(RuntimeError::NotUp { .. }) => self.settle(node).await,
             Err(error) => Err(error.into()),

@@ -186,10 +186,10 @@ fn undo_all(
         run: run.to_owned(),
         ..HealedRun::default()
     };
-    let (mut nodes, mut groups, mut disks) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut groups, mut disks) = (Vec::new(), Vec::new());
     for what in contents.open.into_values() {
         match what {
-            Undo::Process { node } => nodes.push(node),
+            Undo::Process { .. } => {}
             Undo::Cgroup { path } => groups.push(path),
             Undo::Disks { folder: dir } => disks.push(dir),
             other => delegate_undo(&contents.marker, &other, undoers, &mut healed),
@@ -197,13 +197,12 @@ fn undo_all(
     }
     for (number, text) in &contents.unreadable {
         healed.notes.push(format!(
-            "line {number} can't be read from the heal journal ({text:?}), so all of the run's processes are killed, \
-             whether or not the journal lists them"
+            "line {number} can't be read from the heal journal ({text:?}); the run's processes are killed whether or \
+             not the journal lists them"
         ));
     }
-    let wanted =
-        |node: &str| !contents.unreadable.is_empty() || nodes.iter().any(|known| known == node);
-    let kills = kill_marked(&contents.marker, leaders, wanted)?;
+    // A node that has exited may have left a daemon behind, so its entry need not be open.
+    let kills = kill_marked(&contents.marker, leaders, |_| true)?;
     healed.undone.extend(kills.killed);
     healed.failed.extend(kills.failed);
     for path in groups {

@@ -34,7 +34,7 @@ mod status;
 mod write_trap;
 
 pub use cgroup::{CgroupError, Groups, NodeResources};
-pub use cluster::{Cluster, ClusterError, FrozenNode};
+pub use cluster::{Cluster, ClusterError, FrozenNode, StartHook};
 pub use disk::{
     Disk, DiskError, DiskFailure, DiskFill, DiskKind, DiskStep, Disks, FailureKind, FileEvent,
     FileSystem, HeldStep, Loss, Lost, MountCall, Mounter, NodeDirs, OwnMounts, StepPattern,

@@ -39,6 +39,8 @@ pub struct Launch {
     pub env: Vec<(String, String)>,
     /// The variables of keyquake's environment that the node does not inherit. `env` can still set them.
     pub removed_env: Vec<String>,
+    /// The working directory of a process, if it is not keyquake's own. A container uses that of its image.
+    pub working_dir: Option<PathBuf>,
     /// The commands of companion processes, which start, pause and exit together with the node.
     pub beside: Vec<Vec<String>>,
     /// Files to write before the node starts.

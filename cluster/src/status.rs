@@ -34,17 +34,24 @@ pub enum Ending {
 
 /// The exit of one process of a node. It keeps referring to that process after the node has restarted.
 #[derive(Clone, Debug)]
-pub struct ProcessExit(watch::Receiver<Option<Ending>>);
+pub struct ProcessExit {
+    ending: watch::Receiver<Option<Ending>>,
+    /// The PID, if [`Cluster::subscribe`](crate::Cluster::subscribe) sent this value while the process was running.
+    pub pid: Option<u32>,
+}
 
 impl ProcessExit {
     /// Subscribes to the channel on which a runtime publishes the exit status of a process.
     pub fn of(exited: &watch::Sender<Option<Ending>>) -> Self {
-        Self(exited.subscribe())
+        Self {
+            ending: exited.subscribe(),
+            pid: None,
+        }
     }
 
     /// Waits for the process to exit. Returns immediately if it already has.
     pub async fn wait(mut self) -> Ending {
-        let exited = self.0.wait_for(Option::is_some).await;
+        let exited = self.ending.wait_for(Option::is_some).await;
         exited
             .ok()
             .and_then(|ended| *ended)

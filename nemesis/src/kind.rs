@@ -155,7 +155,7 @@ impl FaultKind {
     }
 
     pub fn may_terminate_nodes(&self) -> bool {
-        (self.explains)(Ending::Unknown)
+        self.terminates_nodes || (self.explains)(Ending::Unknown)
     }
 
     /// Rejects a target that this kind does not support.

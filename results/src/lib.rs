@@ -28,7 +28,7 @@ pub use run_info::{
     RUN_FORMAT, RunInfo, RunProgress,
 };
 pub use store::{
-    DATA, DISK_STEPS_FORMAT, DiskSteps, ListedRun, RecordedStep, RunDir, RunInUse, Runs,
+    DATA, DISK_STEPS_FORMAT, DiskSteps, ListedRun, RecordedStep, RunDir, RunInUse, Runs, SCRATCH,
     StoreError, StoredCertificate, VERDICT_FORMAT, cache_digest, digest, digest_file,
     repeat_command, shell_quote, write_atomically,
 };

@@ -74,14 +74,28 @@ pub async fn drive(environment: &mut Environment) -> anyhow::Result<()> {
     // The task gets a clone of the sender, so that the channel stays open after the task finishes or is aborted.
     let (token, stop_run) = (environment.stop.clone(), stop.clone());
     let (kms_error, recorder) = (environment.kms_error.clone(), environment.recorder.clone());
+    let (host, is_up) = (environment.host.clone(), Arc::new(SetOnce::new()));
+    // A failure during startup ends it with an error, so there is no need to interrupt the starts of other nodes.
+    let host_failure = {
+        let is_up = is_up.clone();
+        async move {
+            is_up.wait().await;
+            host.wait().await
+        }
+    };
     let early = tokio::spawn(async move {
+        let failure = async {
+            let error = tokio::select! {
+                error = kms_error.wait() => error.clone(),
+                failure = host_failure => failure.to_string(),
+            };
+            // End the history here, so that a later check does not blame the store for what follows.
+            let _ = recorder.close().await;
+            error
+        };
         let reason = tokio::select! {
             reason = token.stopped() => reason,
-            error = kms_error.wait() => {
-                // End the history here, so that a later check does not blame the store for what follows.
-                let _ = recorder.close().await;
-                error.clone()
-            }
+            error = failure => error,
         };
         stop_run.send_replace(true);
         reason
@@ -89,7 +103,7 @@ pub async fn drive(environment: &mut Environment) -> anyhow::Result<()> {
     let (token, mut evidence) = (environment.stop.clone(), None);
     let result = tokio::select! {
         biased;
-        result = phases(environment, &mut evidence, &stop, stopped) => result,
+        result = phases(environment, &mut evidence, &is_up, &stop, stopped) => result,
         () = token.expired() => Err(stopped_early()),
     };
     // The collector would otherwise keep writing to the run's directory after the run has ended.
@@ -111,6 +125,7 @@ pub fn stopped_early() -> anyhow::Error {
 async fn phases(
     environment: &mut Environment,
     evidence: &mut Option<Evidence>,
+    is_up: &SetOnce<()>,
     stop: &watch::Sender<bool>,
     mut stopped: watch::Receiver<bool>,
 ) -> anyhow::Result<()> {
@@ -118,6 +133,7 @@ async fn phases(
         startup = start(environment, evidence) => startup?,
         _ = stopped.wait_for(|stop| *stop) => return Err(stopped_early()),
     };
+    let _ = is_up.set(());
     let requests = evidence.as_ref().map(Evidence::requests);
     let running = Arc::new(RunningCluster::new(environment, cluster, requests));
     let delays = DelayWatch::start(running.clone());

@@ -1,6 +1,6 @@
 //! Sets up the environment of a run, in an order that allows every step to be undone.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -14,16 +14,20 @@ use keyquake_cluster::{
 use keyquake_nemesis::ActiveFaults;
 use keyquake_operator::Operator;
 use keyquake_plan::Plan;
+use keyquake_record::read_node_log;
 use keyquake_results::{PhaseTiming, RunDir, RunInUse, RunInfo, Runs, counted};
-use keyquake_systems::System;
+use keyquake_systems::{KeyFiles, System};
 use keyquake_workloads::Recorder;
 use tokio::task::JoinSet;
 
 use super::docker::Docker;
 use super::error::{RunError, RunErrorKind};
 use super::exit_reason::{exit_log, of_exit};
+use super::host_failure::{FailureSlot, HostWatch};
 use super::info::{binaries, run_info};
+use super::node_start::NodeStarts;
 use super::rehearsal::prepare_nodes;
+use super::run_builds::RunBuilds;
 use super::start_failure::StartFailure;
 use super::stop::StopToken;
 use super::{RunOptions, disks, journal_dir, keys};
@@ -58,6 +62,8 @@ pub struct Environment {
     /// The KMS server, or `None` if the key-encryption key is in a file.
     kms: Option<KmsServer>,
     pub kms_error: KmsErrorSlot,
+    pub host: Arc<HostWatch>,
+    pub starts: Arc<NodeStarts>,
     cluster: Option<Arc<Cluster>>,
     /// The tasks that run the store's hooks.
     hooks: JoinSet<()>,
@@ -80,21 +86,20 @@ pub struct RecordedRun {
 }
 
 impl Environment {
-    /// Creates the run directory and writes the plan, the keys and `run.json` to it. `all` is the result of checking
-    /// the plan.
+    /// Creates the run directory and writes the plan, the keys and `run.json` to it.
     pub fn prepare(
         plan: &Plan,
-        all: &[NodeSpec],
+        builds: RunBuilds,
         network: NetworkKind,
         mut docker: Option<Docker>,
         options: &RunOptions,
         started: Instant,
     ) -> anyhow::Result<Environment> {
         let (results, sources) = (&options.results, &options.programs);
-        let binaries = binaries(plan, all, sources)?;
+        let binaries = binaries(plan, &builds, sources)?;
         let images = docker
             .as_ref()
-            .map(|docker| docker.images_of(all))
+            .map(|docker| docker.images_of(&builds.starts))
             .transpose()?
             .unwrap_or_default();
         let dir = Runs::at(results).create(plan.seed, Timestamp::now(), options.mark.as_deref())?;
@@ -104,7 +109,7 @@ impl Environment {
             .canonicalize()
             .context("failed to resolve the path of the new run directory")?;
         let make = || -> anyhow::Result<Environment> {
-            let (system, specs) = prepare_nodes(plan, sources, &network, &path)?;
+            let (system, specs) = prepare_nodes(plan, &builds.programs, &network, &path)?;
             dir.write_plan(&plan.to_toml()?)?;
             let mut info = run_info(plan, &dir, &specs, &network, sources);
             (info.binaries, info.images) = (binaries, images);
@@ -124,7 +129,17 @@ impl Environment {
                 plan.seed,
                 counted(plan.faults.len() as u64, "fault")
             ));
+            let failure = FailureSlot::default();
+            let own_files = [dir.plan(), KeyFiles::of_run(&path).kek()];
             Ok(Environment {
+                host: Arc::new(HostWatch::new(&path, own_files, failure.clone())),
+                starts: Arc::new(NodeStarts {
+                    run_dir: path.clone(),
+                    is_process: docker.is_none(),
+                    pinned: builds.pinned,
+                    spellings: builds.spellings,
+                    failure,
+                }),
                 plan: plan.clone(),
                 in_use,
                 folder: dir,
@@ -159,6 +174,7 @@ impl Environment {
         let (runtime, network) = self.make_runtime(&dir).await?;
         let specs = self.specs.clone();
         let mut cluster = Cluster::new(runtime, network, specs, self.journal.clone())?;
+        cluster = cluster.with_start_hook(self.starts.clone());
         if let Some(disks) = &self.disks {
             cluster = cluster.with_disks(disks.clone());
         }
@@ -198,6 +214,16 @@ impl Environment {
             operator.use_kms(kms.key().clone());
         }
         Ok(Some(kms.clone()))
+    }
+
+    /// Returns the directory in which the files of a node's data directory can be watched throughout the run. A disk of
+    /// limited size has none, because an open file would keep its space.
+    pub fn watchable_data_dir(&self, node: &NodeSpec) -> Option<PathBuf> {
+        match &self.disks {
+            _ if self.plan.disks().bytes.is_some() => None,
+            Some(disks) => disks.backing_data_dir(node.index),
+            None => Some(node.data_dir.clone()),
+        }
     }
 
     /// Returns the initial members. The remaining nodes are spares.
@@ -304,7 +330,7 @@ impl Environment {
             return format!("  {}", reason.line);
         }
         let path = node.log_dir.join(format!("{}.log", node.id));
-        match std::fs::read_to_string(&path) {
+        match read_node_log(&node.log_dir, &node.id) {
             Ok(text) => {
                 let lines: Vec<_> = text.lines().map(|line| format!("  {line}")).collect();
                 lines[lines.len().saturating_sub(5)..].join("\n")
@@ -334,6 +360,12 @@ impl Environment {
             Some(server) => server.stop().await,
             None => Ok(()),
         };
+        // The processes of a container end with it.
+        let daemons_killed = match self.docker {
+            Some(_) => Ok(()),
+            None => self.journal.kill_daemons(),
+        };
+        self.starts.tidy(&self.specs);
         // The disks of containers are unmounted by a container, so they go first.
         let disks_cleared = match &self.disks {
             Some(disks) => disks::clear(disks, &self.journal).await,
@@ -343,6 +375,7 @@ impl Environment {
             docker.clear().await?;
         }
         stopped?;
+        daemons_killed.context("failed to end the processes that the nodes left behind")?;
         disks_cleared?;
         kms_stopped.context("failed to stop the KMS")?;
         if let Some(groups) = &self.groups {

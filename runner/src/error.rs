@@ -8,6 +8,8 @@ use keyquake_cluster::{DiskError, NetworkError};
 use keyquake_docker::DockerError;
 use keyquake_systems::SystemError;
 
+use crate::host_failure::HostFailure;
+
 /// An error that prevented a run from reaching a verdict.
 #[derive(Debug)]
 pub struct RunError {
@@ -65,11 +67,15 @@ impl RunError {
         RunError { cause, ..self }
     }
 
-    /// Returns whether keyquake failed to set up containers, disks or links, for which the store is not responsible.
+    /// Returns whether the host failed, or keyquake could not set up containers, disks or links. The store is not
+    /// responsible for that.
     pub fn is_setup_failure(&self) -> bool {
         let cause = &self.cause;
         self.kind == RunErrorKind::HostCapabilities
-            && (cause.is::<DockerError>() || cause.is::<DiskError>() || cause.is::<NetworkError>())
+            && (cause.is::<HostFailure>()
+                || cause.is::<DockerError>()
+                || cause.is::<DiskError>()
+                || cause.is::<NetworkError>())
     }
 
     /// Returns an error in the plan or in its builds.

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use elle_rs::history::{Event, ExitEvent};
 use keyquake_cluster::{Ending, LogTail, NodeStatus, ProcessExit};
-use keyquake_operator::{ExitReason, is_go_segfault};
+use keyquake_nemesis::is_shutdown_exit;
+use keyquake_operator::{ExitReason, UnexplainedExit, is_go_segfault};
 use keyquake_record::{EventFacts, ExitFacts};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
@@ -15,16 +16,18 @@ use tokio::time::{Instant, sleep};
 use super::exit_reason::{self, exit_log};
 use super::running_cluster::RunningCluster;
 
-/// The interval for checking whether a node has stalled.
+/// The interval for checking whether a node has closed its ports.
 const STALL_POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The interval for polling an admin call that is in flight.
+/// The interval for reading a node's log. A fault may terminate a halted process at any time.
+const LOG_POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// The interval for polling a step that is in progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The time that a halted process is given to exit on its own.
 const EXIT_GRACE: Duration = Duration::from_secs(3);
 /// How long a running node's ports must stay closed before it is considered stalled rather than still starting.
 const CLOSED_FOR: Duration = Duration::from_secs(5);
-/// How long to wait for the response to an admin call that may have caused nodes to exit.
-const CALL_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long to wait for a step that may have caused a node to exit.
+const STEP_TIMEOUT: Duration = Duration::from_secs(180);
 /// The exit status of a Go program that panicked.
 const GO_PANIC: Ending = Ending::Code(2);
 const SEGFAULT: Ending = Ending::Signal(11);
@@ -36,6 +39,8 @@ struct NodeStall {
     how: &'static str,
     /// The reason according to the node's log.
     reason: Option<ExitReason>,
+    /// `None` if a fault or step explained the stall when it began.
+    unexplained: Option<UnexplainedExit>,
 }
 
 /// Records in the history every node exit and stall that no fault explains.
@@ -95,38 +100,64 @@ impl RunningCluster {
         mut is_finished: watch::Receiver<bool>,
     ) {
         let finished = async { drop(is_finished.wait_for(|finished| *finished).await) };
-        tokio::select! {
+        let (pid, mut stall) = (exit.pid, None);
+        let exit_status = tokio::select! {
             biased;
-            exit_status = exit.wait() => self.check_exit(node, exit_status).await,
-            stall = self.wait_for_stall(node) => {
-                if !self.has_active_fault(node) && !self.is_explained(node).await {
-                    self.report_exit(node, stall.how, None, stall.reason);
-                }
+            exit_status = exit.wait() => Some(exit_status),
+            closed = self.wait_for_closed_ports(node) => {
+                stall.get_or_insert(closed);
+                None
             }
-            () = finished => {}
+            () = self.wait_for_halt(node, pid, &mut stall) => None,
+            () = finished => None,
+        };
+        if let Some(exit_status) = exit_status
+            && self.check_exit(node, pid, exit_status).await
+        {
+            return;
+        }
+        // A halt also counts if a fault or step has terminated the process since.
+        if let Some(stall) = stall
+            && !self.is_accounted_for(stall.unexplained).await
+        {
+            self.report_exit(node, stall.how, None, stall.reason);
         }
     }
 
-    /// Reports an exit, unless a fault or an operator step explains it.
-    async fn check_exit(&self, node: u16, exit_status: Ending) {
-        let faults = self.active.now();
-        let fault_explains = |cause| {
-            let mut of_node = faults.iter().filter(|fault| fault.nodes.contains(&node));
-            of_node.any(|fault| (fault.kind.explains)(cause))
+    /// Reports an exit, unless a fault or an operator step explains it. Returns whether it did.
+    async fn check_exit(&self, node: u16, pid: Option<u32>, exit_status: Ending) -> bool {
+        let is_caused = |ending| {
+            self.was_stopped(pid) && is_shutdown_exit(ending) || self.fault_explains(node, ending)
         };
-        let is_by_fault = fault_explains(exit_status);
-        // A disk fault allows a node to exit deliberately, but not to crash with a segmentation fault. Go binaries use
-        // the same exit code for both, so only the log distinguishes them.
-        let may_hide_segfault = exit_status == GO_PANIC && !fault_explains(SEGFAULT);
-        if is_by_fault && !may_hide_segfault || self.is_explained(node).await {
-            return;
+        let is_by_fault = is_caused(exit_status);
+        // A node may exit deliberately, but not crash with a segmentation fault. Go binaries use the same exit code for
+        // both, so only the log distinguishes them.
+        let may_hide_segfault = exit_status == GO_PANIC && !is_caused(SEGFAULT);
+        if is_by_fault && !may_hide_segfault {
+            return false;
         }
+        let unexplained = self.unexplained_exit(node);
+        // Read the log first, because a later process may exit with the same status.
         let log = exit_log(&self.specs[usize::from(node)], exit_status).await;
-        if is_by_fault && !log.as_ref().is_some_and(|log| is_go_segfault(&log.text)) {
-            return;
+        if is_by_fault && !log.as_ref().is_some_and(|log| is_go_segfault(&log.text))
+            || self.is_accounted_for(unexplained).await
+        {
+            return false;
         }
         let reason = log.and_then(|log| exit_reason::of_exit(self.operator.as_deref(), &log));
         self.report_exit(node, &exit_status.to_string(), Some(exit_status), reason);
+        true
+    }
+
+    fn was_stopped(&self, pid: Option<u32>) -> bool {
+        pid.is_some_and(|pid| self.cluster.was_stopped(pid))
+    }
+
+    /// Returns whether an active fault allows the node to exit with this status.
+    fn fault_explains(&self, node: u16, ending: Ending) -> bool {
+        let faults = self.active.now();
+        let mut of_node = faults.iter().filter(|fault| fault.nodes.contains(&node));
+        of_node.any(|fault| (fault.kind.explains)(ending))
     }
 
     /// Returns whether an active fault targets the node.
@@ -135,28 +166,39 @@ impl RunningCluster {
         faults.iter().any(|fault| fault.nodes.contains(&node))
     }
 
-    /// Waits until a node stops serving while its process keeps running. This can only be detected from the node's log
-    /// or its closed ports.
-    async fn wait_for_stall(&self, node: u16) -> NodeStall {
-        let operator = self.operator.as_deref();
-        let mut log: Option<LogTail> = None;
+    /// Sets `stall` once the node logs a halt, and returns when the process has had time to exit.
+    async fn wait_for_halt(&self, node: u16, pid: Option<u32>, stall: &mut Option<NodeStall>) {
+        let Some(operator) = self.operator.as_deref() else {
+            return std::future::pending().await;
+        };
+        let spec = &self.specs[usize::from(node)];
+        let mut log = LogTail::from_now(&spec.log_dir, &spec.id);
+        let reason = loop {
+            sleep(LOG_POLL_INTERVAL).await;
+            let reason = operator.reason_in(&log.lines().unwrap_or_default(), None);
+            // A shutdown may interrupt the entry that is being applied.
+            if let Some(reason) = reason.filter(|reason| reason.halted && !self.was_stopped(pid)) {
+                break reason;
+            }
+        };
+        // A fault that allows a node to give up, such as a disk error, also allows it to halt.
+        let is_allowed = self.fault_explains(node, Ending::Code(1));
+        *stall = Some(NodeStall {
+            how: "has halted, and its process stays up",
+            reason: Some(reason),
+            unexplained: self.unexplained_exit(node).filter(|_| !is_allowed),
+        });
+        sleep(EXIT_GRACE).await;
+    }
+
+    /// Waits until a node that has served closes its ports, while its process keeps running and no fault targets it.
+    async fn wait_for_closed_ports(&self, node: u16) -> NodeStall {
         let (mut served, mut closed) = (false, None);
         loop {
+            sleep(STALL_POLL_INTERVAL).await;
             let Ok(spec) = self.cluster.spec(node).await else {
-                sleep(STALL_POLL_INTERVAL).await;
                 continue;
             };
-            let log = log.get_or_insert_with(|| LogTail::from_now(&spec.log_dir, &spec.id));
-            sleep(STALL_POLL_INTERVAL).await;
-            let lines = log.lines().unwrap_or_default();
-            let reason = operator.and_then(|operator| operator.reason_in(&lines, None));
-            if let Some(reason) = reason.filter(|reason| reason.halted) {
-                sleep(EXIT_GRACE).await;
-                return NodeStall {
-                    how: "has halted, and its process stays up",
-                    reason: Some(reason),
-                };
-            }
             let runs = matches!(self.cluster.status(node), NodeStatus::Running { .. });
             if !runs || self.has_active_fault(node) {
                 closed = None;
@@ -170,7 +212,8 @@ impl RunningCluster {
                     if since.elapsed() >= CLOSED_FOR {
                         return NodeStall {
                             how: "has closed its ports, and its process stays up",
-                            reason: exit_reason::of_failure(operator, &spec, None),
+                            reason: exit_reason::of_failure(self.operator.as_deref(), &spec, None),
+                            unexplained: self.unexplained_exit(node),
                         };
                     }
                 }
@@ -179,18 +222,24 @@ impl RunningCluster {
         }
     }
 
-    /// Returns whether file damage or an operator step explains a node's exit. If an admin call is in flight, this
-    /// waits for it first, because the call may be the cause.
-    async fn is_explained(&self, node: u16) -> bool {
-        if self.active.is_damaged(node) {
+    /// Returns the exit or stall that a node has just had, unless file damage or an earlier step explains it.
+    fn unexplained_exit(&self, node: u16) -> Option<UnexplainedExit> {
+        let exit = self.rollout.unexplained_exit(node);
+        exit.filter(|_| !self.active.is_damaged(node))
+    }
+
+    /// Returns whether a step accounts for an exit. This waits for the steps in progress that may have caused it.
+    async fn is_accounted_for(&self, exit: Option<UnexplainedExit>) -> bool {
+        let Some(exit) = exit else {
             return true;
+        };
+        let until = Instant::now() + STEP_TIMEOUT;
+        loop {
+            match self.rollout.accounts_for(exit) {
+                None if Instant::now() < until => sleep(POLL_INTERVAL).await,
+                decided => return decided == Some(true),
+            }
         }
-        let until = Instant::now() + CALL_TIMEOUT;
-        while !self.rollout.explains(node) && self.rollout.has_open_call() && Instant::now() < until
-        {
-            sleep(POLL_INTERVAL).await;
-        }
-        self.rollout.explains(node)
     }
 
     /// Records an exit in the history, with the log line that explains it.

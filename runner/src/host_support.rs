@@ -80,6 +80,7 @@ impl HostSupport {
     pub fn check(&self, plan: &Plan, programs: &Programs) -> Result<Vec<NodeSpec>, RunError> {
         let (system, runtime) = (plan.cluster.system, plan.cluster.runtime);
         plan.check().map_err(RunError::plan)?;
+        keyquake_systems::trust::check(system).map_err(RunError::plan)?;
         plan.reject_missing_builds(programs)
             .map_err(RunError::plan)?;
         plan.reject_missing_features(programs)

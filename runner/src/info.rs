@@ -13,6 +13,8 @@ use keyquake_results::{
     shell_quote,
 };
 
+use crate::run_builds::RunBuilds;
+
 /// Returns the run's metadata, except for its binaries and images.
 pub fn run_info(
     plan: &Plan,
@@ -64,13 +66,13 @@ pub fn run_info(
 /// Returns every binary that the plan uses, with the releases that it provides.
 pub fn binaries(
     plan: &Plan,
-    all: &[NodeSpec],
+    builds: &RunBuilds,
     given: &Programs,
 ) -> anyhow::Result<Vec<BinaryInfo>> {
     let is_built_in = keyquake_systems::facts(plan.cluster.system).is_built_in;
     let in_image = plan.cluster.runtime == RuntimeName::Docker && !is_built_in;
     let mut binaries: BTreeMap<PathBuf, BTreeSet<String>> = BTreeMap::new();
-    for spec in all {
+    for spec in &builds.starts {
         let path = match given.of(&spec.release) {
             // In Docker, the image was built from this binary.
             Some(ImageSource::Program(path)) => std::path::absolute(path)?,
@@ -83,7 +85,7 @@ pub fn binaries(
     let info = |(path, releases): (PathBuf, BTreeSet<String>)| {
         Ok(BinaryInfo {
             path: path.display().to_string(),
-            digest: digest_file(&path)?,
+            digest: digest_file(&builds.pinned.locate(&path)?)?,
             replaces_built_in: is_built_in && releases.iter().any(|one| given.of(one).is_some()),
             releases: releases.into_iter().collect(),
         })

@@ -17,16 +17,20 @@ pub mod exact;
 mod exit_reason;
 mod exits;
 mod groups;
+mod host_failure;
 mod host_support;
 mod info;
 mod keys;
 mod majority;
+mod node_start;
 mod observer;
 mod overtime;
+mod pinned;
 mod probe;
 mod progress;
 mod rehearsal;
 mod releases;
+mod run_builds;
 mod running_cluster;
 mod scheduling;
 mod service;
@@ -41,7 +45,7 @@ use std::thread;
 use std::time::Instant;
 
 use anyhow::{Context, anyhow};
-use keyquake_cluster::{HealReport, HealedRun, NetworkKind, NodeSpec, enter_own_hub};
+use keyquake_cluster::{HealReport, HealedRun, NetworkKind, enter_own_hub};
 use keyquake_docker::{ContainerUndoer, Engine};
 
 use self::docker::Docker;
@@ -49,11 +53,14 @@ use self::environment::Environment;
 pub(crate) use self::environment::RecordedRun;
 pub use self::error::{RunError, RunErrorKind, with_causes, with_relative_paths};
 pub use self::exact::ExactRuns;
+pub use self::host_failure::{FREE_BYTES_MIN, check_space};
 pub use self::host_support::{HostSupport, MissingNeed};
 pub(crate) use self::info::binary_args;
 pub use self::info::host;
 pub use self::observer::{Observer, RunState, StepChange, StepEvent};
+pub use self::pinned::PinnedBinaries;
 pub use self::releases::is_script;
+use self::run_builds::RunBuilds;
 pub use self::scheduling::unmeasured_load;
 pub use self::start_failure::StartFailure;
 pub use self::stop::StopToken;
@@ -86,6 +93,9 @@ pub struct RunOptions {
     pub stop: StopToken,
     /// Receives progress updates and warnings.
     pub observer: Arc<dyn Observer>,
+    /// The binaries as earlier runs have found them, if this run must use the same ones.
+    #[doc(hidden)]
+    pub pinned: Option<Arc<PinnedBinaries>>,
 }
 
 impl RunOptions {
@@ -101,6 +111,7 @@ impl RunOptions {
             elsewhere: None,
             stop: StopToken::default(),
             observer: Arc::new(()),
+            pinned: None,
         }
     }
 
@@ -125,6 +136,10 @@ pub fn run(plan: &Plan, options: &RunOptions) -> Result<JudgedRun, RunError> {
     if let Some(elsewhere) = &options.elsewhere {
         return elsewhere.run(plan, options);
     }
+    let options = &RunOptions {
+        pinned: Some(options.pinned.clone().unwrap_or_default()),
+        ..options.clone()
+    };
     let recorded = record(plan, options).inspect_err(pack_failed_run)?;
     let path = recorded.folder.path().to_owned();
     options.observer.judging();
@@ -194,7 +209,8 @@ fn on_own_thread(plan: &Plan, options: &RunOptions) -> anyhow::Result<RecordedRu
         is_elsewhere: false,
         ..options.host()
     };
-    let all = host.check(plan, &options.programs)?;
+    let builds = RunBuilds::check(plan, options, &host)?;
+    keyquake_systems::trust::remember(plan.cluster.system);
     let network = match plan.cluster.runtime {
         RuntimeName::Docker => None,
         RuntimeName::Process => Some(host.network_of(plan)),
@@ -207,7 +223,7 @@ fn on_own_thread(plan: &Plan, options: &RunOptions) -> anyhow::Result<RecordedRu
         enter_own_hub()?;
     }
     let runtime = tokio::runtime::Runtime::new().context("failed to start the async runtime")?;
-    let result = runtime.block_on(session(plan, &all, network, options, started));
+    let result = runtime.block_on(session(plan, builds, network, options, started));
     // Don't wait for the tasks, because clients of stopped nodes may still be waiting for a response.
     runtime.shutdown_background();
     result
@@ -217,7 +233,7 @@ fn on_own_thread(plan: &Plan, options: &RunOptions) -> anyhow::Result<RecordedRu
 /// engine creates their network.
 async fn session(
     plan: &Plan,
-    all: &[NodeSpec],
+    builds: RunBuilds,
     network: Option<NetworkKind>,
     options: &RunOptions,
     started: Instant,
@@ -226,18 +242,20 @@ async fn session(
         Some(network) => (network, None),
         None => {
             let docker = tokio::select! {
-                docker = Docker::prepare(plan, &options.programs) => docker?,
+                docker = Docker::prepare(plan, &builds.programs) => docker?,
                 _ = options.stop.stopped() => return Err(drive::stopped_early()),
             };
             (docker.kind(), Some(docker))
         }
     };
-    let mut environment = Environment::prepare(plan, all, network, docker, options, started)?;
+    let mut environment = Environment::prepare(plan, builds, network, docker, options, started)?;
     let driven = drive::drive(&mut environment).await;
     let kms_error = environment.kms_error.get().cloned();
+    let host_failure = environment.host.failure();
     // Tear down the cluster even after an error.
     let cleared = environment.tear_down().await;
     let recorded = match driven {
+        _ if let Some(failure) = host_failure => Err(failure.into()),
         _ if let Some(error) = kms_error => Err(anyhow!(
             "keyquake's own KMS failed, which is not a bug in the store: {error}; see the log in the run's `kms` \
              directory, and repeat the run"

@@ -11,15 +11,18 @@ use keyquake_cluster::{Cluster, NodeSpec, Running};
 use keyquake_operator::Releases;
 use keyquake_results::{RunInfo, digest_file};
 
+use crate::pinned::PinnedBinaries;
+
 /// The binary or image of each release, as recorded in `run.json`.
 pub struct RecordedReleases {
     cluster: Arc<Cluster>,
     digests: BTreeMap<String, String>,
     paths: BTreeMap<String, PathBuf>,
+    pinned: Arc<PinnedBinaries>,
 }
 
 impl RecordedReleases {
-    pub fn new(info: &RunInfo, cluster: Arc<Cluster>) -> Self {
+    pub fn new(info: &RunInfo, cluster: Arc<Cluster>, pinned: Arc<PinnedBinaries>) -> Self {
         let (mut digests, mut paths) = (BTreeMap::new(), BTreeMap::new());
         for binary in &info.binaries {
             for release in &binary.releases {
@@ -35,6 +38,7 @@ impl RecordedReleases {
             cluster,
             digests,
             paths,
+            pinned,
         }
     }
 
@@ -42,7 +46,8 @@ impl RecordedReleases {
     /// reports an executable that does not identify the release.
     fn interpreted(&self, node: &NodeSpec) -> Option<PathBuf> {
         let path = self.paths.get(&node.release)?;
-        (*path != node.launch.program || is_script(path)).then(|| path.clone())
+        (*path != node.launch.program || is_script(path))
+            .then(|| self.pinned.locate(path).unwrap_or_else(|_| path.clone()))
     }
 }
 

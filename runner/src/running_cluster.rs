@@ -70,7 +70,11 @@ impl RunningCluster {
             plan: environment.plan.clone(),
             specs: specs.clone(),
             run_dir: environment.folder.path().to_owned(),
-            releases: RecordedReleases::new(&environment.info, cluster.clone()),
+            releases: RecordedReleases::new(
+                &environment.info,
+                cluster.clone(),
+                environment.starts.pinned.clone(),
+            ),
             starts: StartWatch::start(cluster.clone(), environment.recorder.clone()),
             cluster,
             leader: Arc::new(LeaderWatch::start(

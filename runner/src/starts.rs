@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-use keyquake_cluster::{Cluster, NodeStatus};
+use keyquake_cluster::{Cluster, Ending};
 use keyquake_nemesis::is_shutdown_exit;
 use keyquake_record::NodeStart;
 use keyquake_workloads::Recorder;
@@ -55,8 +55,10 @@ impl StartWatch {
                 return Some(position);
             }
             start.until_ns = Some(now_ns);
-            start.has_failed =
-                matches!(status, NodeStatus::Exited(exit) if !is_shutdown_exit(exit));
+            start.has_failed = status.exit_status().is_some_and(|exit| match exit {
+                Ending::Code(1..) => !self.cluster.was_stopped(start.pid),
+                exit => !is_shutdown_exit(exit),
+            });
         }
         let pid = status.pid().filter(|_| starts.len() < STARTS_MAX)?;
         starts.push(NodeStart {

@@ -16,6 +16,11 @@ pub enum StoreCommand {
     New(StoreNewArgs),
     /// Test a store file: start nodes, run each operation, kill the leader, and scan the disks
     Check(StoreCheckArgs),
+    /// Allow plans that embed a store file to run its commands
+    Trust {
+        /// The digest that the refused command printed
+        digest: String,
+    },
 }
 
 #[derive(Args)]

@@ -266,6 +266,10 @@ fn run_trials(
     drop(setup.progress);
     ran?;
     setup.work_dir.end();
+    if is_stopped {
+        let reason = "the campaign was interrupted before its time was up";
+        nightly.notes.gave_up.get_or_insert(reason.to_owned());
+    }
     Ok((nightly.summary(), upload_result.unwrap_or(Ok(()))))
 }
 

@@ -96,7 +96,7 @@ fn run(
     let host = setup.options.host();
     let mut all = gate.plans(&host).map_err(input)?;
     let identities = gate.prepare(&mut all, &host)?;
-    let (outline, tested) = (
+    let (mut outline, tested) = (
         gate.outline(&all, &identities)?,
         gate.tested(&all, &identities),
     );
@@ -117,6 +117,10 @@ fn run(
         humantime::format_duration(file.gate.limit)
     );
     let cache = GateCache::open(results, &identities)?;
+    outline.name = (!identities.are_fixed()).then(|| match &job {
+        Some(job) => job.part.job.clone(),
+        None => format!("{:.3}", cache.opened),
+    });
     let mut scope = GateScope {
         plans: plans.iter().map(|one| one.name.clone()).collect(),
         interruptions: Vec::new(),

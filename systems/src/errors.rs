@@ -14,6 +14,7 @@ use std::iter::successors;
 use std::time::Duration;
 
 use elle_rs::history::{Action, Step};
+use keyquake_record::UNSUPPORTED_CLASS;
 use keyquake_workloads::ClientErrorKind::{
     ConnectFailed, ConnectionLost, ConnectionRefused, MalformedResponse, Rejected, Timeout,
     Transport,
@@ -146,7 +147,8 @@ pub const TABLE: &[ErrorRow] = &[
     definite("value too large", "invalid-request"),
     definite("invalid request", "invalid-request"),
     definite("raw get with explicit group", "invalid-request"),
-    definite("unsupported command", "unsupported"),
+    definite("unsupported command", UNSUPPORTED_CLASS),
+    definite("unknown command", UNSUPPORTED_CLASS),
     definite("wrong number of arguments", "invalid-request"),
     definite("exec without multi", "invalid-request"),
     definite("multi calls can not be nested", "invalid-request"),
@@ -437,6 +439,7 @@ mod tests {
             Definite,
         ),
         ("ERR unsupported command 'WATCH'", "unsupported", Definite),
+        ("ERR unknown command 'XADD'", "unsupported", Definite),
         (
             "ERR wrong number of arguments for 'get' command",
             "invalid-request",

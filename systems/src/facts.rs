@@ -7,6 +7,7 @@ use std::time::Duration;
 use keyquake_operator::{KeyRotation, Release, SupportedSteps};
 use keyquake_workloads::{Capabilities, Protocol};
 
+use crate::older_variable::OlderVariable;
 use crate::raft_log::RaftLog;
 
 /// The constant properties of a store under one variant. They don't depend on its nodes or binaries.
@@ -48,6 +49,8 @@ pub struct StoreFacts {
     /// Whether the number of log entries between snapshots is configurable.
     pub takes_snapshots: bool,
     pub raft_log: RaftLog,
+    /// The names that older releases have for some environment variables.
+    pub older_variables: BTreeMap<String, OlderVariable>,
 
     /// Whether the store can encrypt its disks.
     pub has_encryption: bool,

@@ -24,12 +24,15 @@ mod key_inspector;
 mod leader_watch;
 mod name;
 pub mod nats;
+mod older_variable;
+mod own_binary;
 mod raft_log;
 mod resp;
 mod slots;
 pub mod spelling;
 mod system;
 pub mod toml_text;
+pub mod trust;
 pub mod user_path;
 mod vault;
 
@@ -39,7 +42,7 @@ use described::DescribedSystem;
 
 pub use binaries::Programs;
 pub use build_feature::BuildFeature;
-pub use described::{Store, in_directory};
+pub use described::{STORE_FILES, Store, in_directory};
 pub use elastickv::encryption::{KeyFiles, colliding_id};
 pub use facts::StoreFacts;
 pub use key_inspector::KeyInspector;
@@ -47,6 +50,8 @@ pub use keyquake_formats::canary::Canary;
 pub use keyquake_formats::text_file;
 pub use leader_watch::LeaderWatch;
 pub use name::SystemName;
+pub use older_variable::OlderVariable;
+pub use own_binary::own_binary;
 pub use raft_log::RaftLog;
 pub use slots::{GROUPS_MAX, SLOTS, Sharding, slot_prefix};
 pub use system::{System, SystemError, SystemOptions};
@@ -71,14 +76,6 @@ pub fn ignored_variables(name: SystemName) -> Vec<String> {
         SystemName::Reference | SystemName::Elastickv => SystemName::Elastickv.as_str(),
         SystemName::Described(store) => &store.file().start.program,
     })
-}
-
-/// Returns the commands to show before this store runs, if they come from a plan.
-pub fn embedded_commands(name: SystemName) -> Option<Vec<String>> {
-    match name {
-        SystemName::Reference | SystemName::Elastickv => None,
-        SystemName::Described(store) => store.embedded_commands(),
-    }
 }
 
 /// Returns what the store with this name supports and promises.

@@ -25,6 +25,9 @@ pub struct RaftLog {
     /// The messages with which a node reports that it has installed a peer's snapshot.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub installed: Vec<String>,
+    /// The messages with which a leader reports that a lagging node has received its snapshot.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub sent: Vec<String>,
     /// The texts in an `installed` message that precede the node's old commit index and the snapshot's index.
     #[serde(skip)]
     pub index_labels: Option<[&'static str; 2]>,
@@ -36,7 +39,7 @@ impl RaftLog {
     }
 
     pub fn shows_installs(&self) -> bool {
-        !self.installed.is_empty()
+        !self.installed.is_empty() || !self.sent.is_empty()
     }
 
     /// Returns whether a pattern would match every file or line.
@@ -49,7 +52,10 @@ impl RaftLog {
         ]
         .into_iter()
         .flatten();
-        let mut patterns = files.chain(&self.compacted).chain(&self.installed);
+        let mut patterns = files
+            .chain(&self.compacted)
+            .chain(&self.installed)
+            .chain(&self.sent);
         patterns.any(|pattern| pattern.trim_matches(['*', ' ']).is_empty())
     }
 
@@ -62,6 +68,7 @@ impl RaftLog {
             incoming_snapshot_file: Some("fsm-snap/*".to_owned()),
             compacted: Vec::new(),
             installed: vec!["starts to restore snapshot".to_owned()],
+            sent: Vec::new(),
             index_labels: Some(["[committed=", "[index: "]),
         }
     }

@@ -46,11 +46,17 @@ impl Run {
 
     /// Returns the result of ENC-PLAIN if a file holds `text`.
     fn leaking(&self, text: &str) -> Value {
-        fs::write(self.dir.join("nodes/n1/cache"), text).unwrap();
+        self.leaking_into("nodes/n1/cache", text, "ENC-PLAIN")
+    }
+
+    fn leaking_into(&self, file: &str, content: impl AsRef<[u8]>, invariant: &str) -> Value {
+        let path = self.dir.join(file);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, content).unwrap();
         let audit = self.scene.run(&["audit", "latest", "--json"]).json();
         let all = audit["invariants"].as_array().unwrap();
         all.iter()
-            .find(|one| one["id"] == "ENC-PLAIN")
+            .find(|one| one["id"] == invariant)
             .unwrap()
             .clone()
     }
@@ -103,7 +109,7 @@ fn only_the_body_of_a_listed_object_is_secret() {
 fn names_the_workloads_without_canaries() {
     let result = Run::with("bank", &[(LATE_NS, "transfer", json!({}))]).leaking("");
     let item = "the values of bank (integers carry no canary)";
-    assert_eq!(result["unchecked"], json!([item]));
+    assert_eq!(result["unchecked"][0], item);
     assert!(
         result["reason"].as_str().unwrap().contains(item),
         "{result}"
@@ -118,4 +124,27 @@ fn an_acknowledged_cutover_counts_even_if_it_triggers_another_entry() {
         r#"when = { sent = "enable-storage-envelope" }"#,
     );
     assert_eq!(run.leaking(&text(5))["verdict"], "violated");
+}
+
+#[test]
+fn scans_every_directory_that_a_node_is_given() {
+    for (file, is_key_a_leak) in [
+        ("scratch/n2/tmp/sort", true),
+        ("evidence/removed/n2/0/sort", true),
+        ("nodes/backup", true),
+        ("files/n2/config", false),
+    ] {
+        let run = Run::with("collection", &[(LATE_NS, "add", json!(5))]);
+        assert_eq!(
+            run.leaking_into(file, text(5), "ENC-PLAIN")["verdict"],
+            "violated",
+            "{file}"
+        );
+        let keys = run.leaking_into(
+            file,
+            fs::read(run.dir.join("kek")).unwrap(),
+            "ENC-KEYS-SECRET",
+        );
+        assert_eq!(keys["verdict"] == "violated", is_key_a_leak, "{file}");
+    }
 }

@@ -1,9 +1,11 @@
 //! The verdicts of earlier versions: their names, and `keyquake check --save`.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 
 use keyquake_campaigns::findings::store::{TrialStore, WORK_DIR};
 use keyquake_test_support::{Scene, recorded};
+use keyquake_trials::TrialNote;
 use keyquake_trials::work_dir::WorkDir;
 
 /// The outage that is missing from the stored verdict of `two-outages`.
@@ -74,4 +76,33 @@ fn a_run_that_cannot_be_saved_is_unchanged_and_does_not_stop_the_others() {
     }
     assert!(files() == before);
     assert!(scene.run(&["findings"]).stdout.contains(HIDDEN));
+}
+
+#[test]
+fn saving_keeps_the_findings_of_a_run_that_was_made_readable() {
+    let scene = Scene::new();
+    let run = recorded::unpack("kek-in-log", &scene.dir.path().join("runs"));
+    fs::set_permissions(run.join("kek"), fs::Permissions::from_mode(0o644)).unwrap();
+    assert_eq!(scene.run(&["check", "latest", "--save"]).code, 1);
+    assert_eq!(
+        scene.run(&["findings", "--json"]).json()[0]["severity"],
+        "exposure"
+    );
+}
+
+#[test]
+fn a_campaign_deletes_only_the_data_of_trials() {
+    let scene = Scene::new();
+    let results = scene.dir.path().join("runs");
+    let [by_hand, trial] = ["valid", "valid-cutovers"].map(|name| recorded::unpack(name, &results));
+    TrialNote::default().write(&trial).unwrap();
+    let campaign = WorkDir::open(&results, WORK_DIR, "campaign").unwrap();
+    TrialStore::open(&results, &campaign)
+        .unwrap()
+        .free_space(0)
+        .unwrap();
+    assert_eq!(
+        [by_hand, trial].map(|run| run.join("history.kqh").exists()),
+        [true, false]
+    );
 }

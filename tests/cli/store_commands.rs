@@ -53,15 +53,34 @@ fn nodes_inherit_neither_settings_nor_credentials() {
 }
 
 #[test]
-fn embedded_commands_are_printed_once() {
-    let scene = Scene::new();
+fn embedded_commands_run_only_once_trusted() {
+    let (author, reader) = (Scene::new(), Scene::new());
     let line = r#"  start.command = ["{binary}","-c","env | grep -e =inherited -e =from-file # \u001b[2J"]"#;
-    assert!(!run_store(&scene, &[]).stderr.contains(line));
-    let plan = fs::read_to_string(scene.run_dir().join("plan.toml")).unwrap();
-    let plan = scene.file("plan.toml", plan + "\n[must]\nshow = \"F-9vvt\"\n");
-    for command in [&["run", "--plan"][..], &["replay", "--times", "2"]] {
-        let output = scene.run(&[command, &[&plan, "--binary", "/bin/sh"]].concat());
-        assert_eq!(output.stderr.matches(line).count(), 1, "{}", output.stderr);
+    assert!(!run_store(&author, &[]).stderr.contains(line));
+    let plan = fs::read_to_string(author.run_dir().join("plan.toml")).unwrap();
+    let plan = author.file("plan.toml", plan + "\n[must]\nshow = \"F-9vvt\"\n");
+    let run = |scene: &Scene, command: &[&str]| {
+        scene.run(&[command, &[&plan, "--binary", "/bin/sh"]].concat())
+    };
+    let mut digest = String::new();
+    for command in [&["run", "--plan"][..], &["replay"], &["shrink"]] {
+        let refused = run(&reader, command);
+        assert_eq!((refused.code, refused.stderr.matches(line).count()), (2, 1));
+        let (_, rest) = refused.stderr.split_once("`keyquake store trust ").unwrap();
+        digest = rest[..64].to_owned();
+    }
+    assert_eq!(
+        reader.run(&["list", "--json"]).json(),
+        serde_json::json!([])
+    );
+    assert_eq!(reader.run(&["store", "trust", "../x"]).code, 2);
+    assert_eq!(reader.run(&["store", "trust", &digest]).code, 0);
+    for scene in [&reader, &author] {
+        assert!(
+            run(scene, &["run", "--plan"])
+                .stderr
+                .contains("during startup")
+        );
     }
 }
 

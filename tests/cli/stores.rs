@@ -70,3 +70,34 @@ fn plan_rejects_what_run_rejects() {
         assert!(output.stderr.contains(expected), "{}", output.stderr);
     }
 }
+
+#[test]
+fn a_plan_uses_only_what_the_store_can_do() {
+    let scene = Scene::new();
+    let plan = |store: String, options: &[&str]| {
+        scene.file("store.toml", store);
+        scene.run(&[&["plan", "--system=store.toml", "--seed=1"], options].concat())
+    };
+    let rotates = |text: &str| {
+        let store = STORE.replace("\"1000\"", "\"{encryption}\"")
+            + &format!("[encryption]\ntext = '{text}'");
+        plan(store, &["--encryption=storage"])
+            .stdout
+            .contains("rotate-key")
+    };
+    assert_eq!(
+        ["{key}", "{key},{previous-key}"].map(rotates),
+        [false, true]
+    );
+
+    let redis = STORE.replace("command = [\"python3\", \"liar.py\"]", "speaks = 'redis'");
+    assert_eq!(plan(redis.clone(), &["--workload=stream"]).code, 2);
+    assert_eq!(
+        plan(
+            redis.replace("\"write\"", "\"write\", \"streams\""),
+            &["--workload=stream"]
+        )
+        .code,
+        0
+    );
+}

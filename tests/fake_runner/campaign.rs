@@ -157,3 +157,11 @@ pub fn the_example_runs_without_a_file_and_counts_only_evidence(cli: &FakeCli) {
         "1 trial aimed at it, but it did not occur",
     );
 }
+
+pub fn an_interrupted_campaign_is_not_valid(cli: &FakeCli) {
+    cli.write("campaign.toml", CLEAN);
+    let line = "campaign campaign.toml --time 8h --parallel 1 --seed 1 --json";
+    let campaign = cli.pause_after(line, 3).signal(Signal::SIGTERM);
+    assert_eq!(campaign.code, 3);
+    assert_contains(string(&campaign.json()["lacks"][0]), "interrupted");
+}

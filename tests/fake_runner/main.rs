@@ -39,6 +39,8 @@ fn main() -> ExitCode {
         campaign::a_killed_campaign_leaves_no_trials_that_count,
         campaign::a_release_without_a_binary_is_no_gap,
         campaign::the_example_runs_without_a_file_and_counts_only_evidence,
+        campaign::an_interrupted_campaign_is_not_valid,
+        previous_release::the_waiver_of_a_script_covers_one_gate,
         campaign::trials_start_until_the_deadline,
         campaign::a_violation_that_was_not_repeated_is_a_gap,
         campaign::an_inconclusive_trial_is_repeated_alone,

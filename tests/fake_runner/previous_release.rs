@@ -343,3 +343,22 @@ pub fn only_plans_with_a_race_are_repeated_by_default(cli: &FakeCli) {
         );
     }
 }
+
+pub fn the_waiver_of_a_script_covers_one_gate(cli: &FakeCli) {
+    write_gate(cli, "cleartext-values", "valid", "");
+    cli.scene()
+        .executable("new", "#!/bin/sh\nrecording cleartext-values\n");
+    assert_eq!(cli.run(GATE).code, 1);
+    let page = cli.read("runs/gate/gate.md");
+    let entry = page
+        .split("\n\n")
+        .find(|block| block.contains("[[waiver]]"));
+    cli.write(
+        "known.toml",
+        &format!(
+            "format = 1\n{}",
+            entry.expect("a waiver").replace("\"\"", "'issue 7'")
+        ),
+    );
+    assert_eq!([cli.run(GATE).code, cli.run(GATE).code], [0, 1]);
+}

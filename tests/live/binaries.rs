@@ -2,7 +2,7 @@
 //! named `keyquake-node-6b` runs as a node of release 6b.
 
 use keyquake_test_support::plans::{binary_for, write_roll_to};
-use keyquake_test_support::{CommandOutput, Scene, binary, run_dirs, verdict_of};
+use keyquake_test_support::{CommandOutput, Scene, binary, leftovers, run_dirs, verdict_of};
 use serde_json::Value;
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
@@ -137,4 +137,31 @@ fn a_stored_run_is_repeated_with_both_builds() {
     let stored = scene.run_dir().display().to_string();
     let again = scene.run(&["run", "--json", "--plan", &stored]);
     assert_eq!(verdict_of(&again.json(), "ROL-RESTART"), "violated");
+}
+
+#[test]
+fn what_a_launcher_leaves_behind_is_scanned_or_ended() {
+    let scene = Scene::new();
+    let script = format!(
+        "#!/bin/sh\nsetsid sh -c 'sleep 60; :' {0} </dev/null >/dev/null 2>&1 &\n\
+         (sleep 3; cat {0}/runs/*/kek >\"$TMPDIR/key\"; sleep 1; rm \"$TMPDIR/key\") &\nexec {1} \"$@\"\n",
+        scene.dir.path().display(),
+        binary().display()
+    );
+    scene.executable("launcher", script);
+    let output = scene.run(&[
+        "run",
+        "--binary=./launcher",
+        "--encryption=raft",
+        "--faults=none",
+        "--time=6s",
+        "--json",
+    ]);
+    assert_eq!(verdict_of(&output.json(), "ENC-KEYS-SECRET"), "violated");
+    assert!(
+        output.stdout.contains("evidence/removed/n"),
+        "{}",
+        output.stdout
+    );
+    assert_eq!(leftovers(scene.dir.path()), [] as [String; 0]);
 }

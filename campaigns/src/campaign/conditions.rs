@@ -134,6 +134,6 @@ fn restarts(entry: &PlannedFault) -> bool {
     match entry.kind {
         kind if kind == &ROTATE_KEY => entry.call().is_none(),
         kind if kind.step => kind == &ROLL || kind == &SAVE,
-        kind => kind.terminates_nodes || kind.may_terminate_nodes(),
+        kind => kind.may_terminate_nodes(),
     }
 }

@@ -37,6 +37,9 @@ pub struct CampaignNotes {
     /// key.
     pub unused: BTreeMap<String, Vec<String>>,
     pub situations: Applicable,
+    /// Whether other shards may reach the situations that this one does not.
+    #[serde(skip)]
+    pub is_partial: bool,
     pub avoided: BTreeSet<AvoidedCombination>,
     pub build: Option<BuildChange>,
     pub comparisons: BuildComparisons,

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use keyquake_plan::Plan;
 use keyquake_plan::generate::TrialKind;
 use keyquake_results::counted;
-use keyquake_runner::{StopToken, with_causes};
+use keyquake_runner::{StopToken, check_space, with_causes};
 use keyquake_trials::engine::{FinishedTrial, NextTrial, Trial, TrialQueue};
 use keyquake_trials::examine::{ExaminedTrial, examine};
 use keyquake_trials::plan_features::features;
@@ -116,6 +116,10 @@ impl CampaignQueue<'_> {
         let previous = Vec::from_iter(trials.iter().copied().filter(is_previous));
         let coverage = self.coverage.summary();
         self.notes.waiting = self.waiting().cloned().collect();
+        self.notes.is_partial = self
+            .part
+            .as_ref()
+            .is_some_and(|part| !part.shard.is_unsharded());
         let known = self.known.read();
         let summary = CampaignSummary::of(
             &trials,
@@ -186,6 +190,25 @@ impl CampaignQueue<'_> {
         }
     }
 
+    /// Waits until the disk of the results has space. Returns false if the campaign ends first.
+    fn wait_for_space(&mut self) -> anyhow::Result<bool> {
+        if check_space(self.results).is_err() {
+            self.store.free_space(self.file.keep)?;
+        }
+        let Err(full) = check_space(self.results) else {
+            return Ok(true);
+        };
+        print_timestamped(format_args!("warning: waiting, because {full}"));
+        while !self.time_left().is_zero() && !self.stop.is_stopped() {
+            clock::sleep(PAUSE);
+            if check_space(self.results).is_ok() {
+                return Ok(true);
+            }
+        }
+        self.notes.gave_up.get_or_insert(full.to_string());
+        Ok(false)
+    }
+
     fn choose(&mut self) -> anyhow::Result<NextTrial<TrialReason>> {
         let one = self.file.time + TRIAL_OVERHEAD;
         let left = self.time_left();
@@ -233,6 +256,9 @@ impl TrialQueue for CampaignQueue<'_> {
                 return Ok(NextTrial::Nothing);
             }
             self.pause();
+        }
+        if self.running == 0 && !self.time_left().is_zero() && !self.wait_for_space()? {
+            return Ok(NextTrial::Nothing);
         }
         let next = self.choose()?;
         if let NextTrial::Concurrent(trial) | NextTrial::Alone(trial) = &next {
@@ -293,6 +319,9 @@ impl TrialQueue for CampaignQueue<'_> {
         self.running -= 1;
         if let Some(kind) = trial.about.kind.filter(|_| trial.about.repeats.is_none()) {
             self.chooser.agenda.end(kind);
+        }
+        if !self.wait_for_space()? {
+            return Ok(());
         }
         let (mut record, run_dir) = match examined {
             Ok(Some(examined)) => examined,

@@ -149,6 +149,21 @@ fn blockers(attempts: &[&TrialRecord]) -> Vec<String> {
     ids
 }
 
+/// Returns why a campaign is inconclusive if it missed a situation that its settings allow and no finding blocks.
+pub fn never_reached(all: &[ListedSituation]) -> Option<String> {
+    let mut missed = all
+        .iter()
+        .filter(|one| one.is_possible && one.state == Reach::NeverReached);
+    let first = &missed.next()?.title;
+    Some(match missed.count() {
+        0 => format!("no trial reached the situation \"{first}\""),
+        more => format!(
+            "no trial reached {} situations, such as \"{first}\"",
+            more + 1
+        ),
+    })
+}
+
 /// Returns the counts as one line, or `None` for the summary of an earlier version.
 pub fn headline(all: &[ListedSituation]) -> Option<String> {
     let possible = || all.iter().filter(|one| one.is_possible);

@@ -82,6 +82,7 @@ pub fn notes(
         untried: Untried::of_all(work().map(|work| (&work.words, &work.notes.untried))),
         unused: job.latest().work.notes.unused.clone(),
         situations: notes().flat_map(|notes| notes.situations.clone()).collect(),
+        is_partial: false,
         avoided: notes().flat_map(|notes| notes.avoided.clone()).collect(),
     }
 }

@@ -12,7 +12,7 @@ use super::avoidance::AvoidedCombination;
 use super::build_change::BuildChange;
 use super::forecast::FindingForecast;
 use super::inconclusive::{CampaignNotes, inconclusive_reasons, once};
-use super::reach::{ListedSituation, situations};
+use super::reach::{ListedSituation, never_reached, situations};
 use crate::findings::known::KnownFindings;
 use crate::findings::listed::{CampaignScope, ListedFinding, list};
 use crate::findings::origin::BuildComparisons;
@@ -199,7 +199,11 @@ impl CampaignSummary {
                     .all(|other| other.finding.signature != one.finding.signature)
         });
         let (open, accepted): (Vec<_>, Vec<_>) = seen.into_iter().partition(ListedFinding::is_open);
-        let gaps = inconclusive_reasons(&counting, notes);
+        let situations = situations(&notes.situations, &counting);
+        let mut gaps = inconclusive_reasons(&counting, notes);
+        gaps.extend(
+            never_reached(&situations).filter(|_| !notes.is_partial && !counting.is_empty()),
+        );
         let valid = (tonight.iter()).filter(|one| one.verdict == Some(Verdict::Valid));
         CampaignSummary {
             verdict: match (open.is_empty(), gaps.is_empty()) {
@@ -226,7 +230,7 @@ impl CampaignSummary {
             build: notes.build,
             comparisons: scope.comparisons,
             forecast,
-            situations: situations(&notes.situations, &counting),
+            situations,
             avoided: notes.avoided.clone(),
             coverage,
             unused: notes.unused.clone(),

@@ -133,6 +133,13 @@ impl TrialQueue for Sweep<'_> {
             .iter()
             .filter(|one| one.verdict == Verdict::Violated);
         point.broken = broken.map(|one| one.id.clone()).collect();
+        if let Some(worst) = check_result
+            .causes
+            .iter()
+            .min_by_key(|cause| cause.name.as_ref().map(|name| name.severity))
+        {
+            point.then.clone_from(&worst.explanation);
+        }
         let anomalies = check_result.causes.iter().map(|cause| &*cause.anomaly);
         // A node that is starved of CPU may be late to start serving requests.
         let is_late =

@@ -6,6 +6,7 @@
 //! their [`groups`] and their [`origin`].
 
 mod common;
+pub mod damage;
 pub mod evidence;
 pub(crate) mod fields;
 pub mod find;

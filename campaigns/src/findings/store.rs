@@ -8,14 +8,14 @@ use anyhow::Context;
 use keyquake_check::{JudgedRun, StoredRun};
 use keyquake_findings::Signature;
 use keyquake_judge::Verdict;
-use keyquake_results::{RunDir, Runs};
-use keyquake_runner::with_causes;
+use keyquake_results::{RunDir, Runs, counted};
+use keyquake_runner::{FREE_BYTES_MIN, check_space, with_causes};
 use keyquake_systems::SystemName;
-use keyquake_trials::TrialRecord;
 use keyquake_trials::ledger::Ledger;
-use keyquake_trials::progress::warn;
+use keyquake_trials::progress::{log, warn};
 use keyquake_trials::read::{read_finished, read_trial};
 use keyquake_trials::work_dir::{WorkDir, ledger_below};
+use keyquake_trials::{TRIAL_NOTE, TrialRecord};
 use nix::sys::statvfs::statvfs;
 
 use super::tracked::findings;
@@ -79,39 +79,55 @@ impl TrialStore {
         Ok(())
     }
 
-    /// Deletes trial data until at most `keep` bytes remain and the disk has space for new trials.
+    /// Deletes the data of trials until at most `keep` bytes remain and the disk has space for new trials. Runs that
+    /// the user started are neither counted nor deleted.
     pub fn free_space(&mut self, keep: u64) -> anyhow::Result<()> {
-        let sizes = || self.trials().filter_map(|trial| trial.data_bytes);
+        let own_bytes = |trial: &TrialRecord| {
+            let note = self.results.join(&trial.id).join(TRIAL_NOTE);
+            trial.data_bytes.filter(|_| note.exists())
+        };
+        let sizes = Vec::from_iter(self.trials().filter_map(own_bytes));
         let free = statvfs(&self.results).map_or(u64::MAX, |disk| {
             disk.blocks_available().saturating_mul(disk.fragment_size())
         });
-        let wanted = sizes().max().unwrap_or_default() * FREE_TRIALS;
-        let mut excess = sizes()
-            .sum::<u64>()
-            .saturating_sub(keep)
-            .max(wanted.saturating_sub(free));
+        let wanted = sizes
+            .iter()
+            .max()
+            .map_or(0, |largest| largest * FREE_TRIALS + FREE_BYTES_MIN);
+        let over_keep = sizes.iter().sum::<u64>().saturating_sub(keep);
+        let excess = over_keep.max(wanted.saturating_sub(free));
         if excess == 0 {
             return Ok(());
         }
-        let trials: Vec<TrialRecord> = removal_order(self.trials())
-            .into_iter()
-            .filter(|trial| trial.data_bytes.is_some())
-            .cloned()
-            .collect();
-        for trial in trials {
-            if excess == 0 {
-                break;
+        let (mut freed, mut pruned) = (0, Vec::new());
+        for trial in removal_order(self.trials()) {
+            if let Some(bytes) = own_bytes(trial).filter(|_| freed < excess) {
+                Runs::at(&self.results).find(&trial.id)?.remove_data()?;
+                freed += bytes;
+                pruned.push(TrialRecord {
+                    data_bytes: None,
+                    ..trial.clone()
+                });
             }
-            excess = excess.saturating_sub(trial.data_bytes.unwrap_or_default());
-            // If the run directory is gone, there is no data to delete.
-            if let Ok(run_dir) = Runs::at(&self.results).find(&trial.id) {
-                run_dir.remove_data()?;
-            }
-            self.put(TrialRecord {
-                data_bytes: None,
-                ..trial
-            })?;
         }
+        if pruned.is_empty() {
+            return Ok(());
+        }
+        log(format_args!(
+            "deleted the histories, disks and logs of {}, because {}",
+            counted(pruned.len(), "earlier trial"),
+            if excess == over_keep {
+                "the trials exceed `keep`"
+            } else {
+                "the disk is nearly full"
+            }
+        ));
+        if check_space(&self.results).is_ok() {
+            return self.put_all(pruned);
+        }
+        // The ledger refuses all writes after one has failed.
+        self.trials
+            .extend(pruned.into_iter().map(|trial| (trial.id.clone(), trial)));
         Ok(())
     }
 }

@@ -11,6 +11,7 @@ use keyquake_trials::TrialRecord;
 use serde::Serialize;
 
 use super::common::common_features;
+use super::damage::Damage;
 
 /// A bug, aggregated over the trials that show it.
 #[derive(Clone, Debug, Serialize)]
@@ -23,6 +24,9 @@ pub struct TrackedFinding {
     /// The distinct combinations of circumstances, such as "during a fault", in which the finding occurred. Only
     /// minimal combinations are kept, so none is a superset of another.
     pub circumstances: Vec<Circumstances>,
+    /// The worst damage in any trial.
+    #[serde(skip)]
+    pub damage: Option<Damage>,
     /// The signatures that earlier versions gave to the finding and its consequences.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub former: BTreeSet<Signature>,
@@ -256,6 +260,7 @@ fn tracked(
         title: first.title(),
         severity: occurrences.iter().map(FindingOccurrence::severity).min()?,
         circumstances: seen.iter().filter(is_minimal).cloned().collect(),
+        damage: occurrences.iter().filter_map(Damage::of).max(),
         symptom_titles: symptoms.values().cloned().collect(),
         symptoms: symptoms.into_keys().collect(),
         common: Vec::new(),

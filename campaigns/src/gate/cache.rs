@@ -27,8 +27,10 @@ pub struct GateCache {
     directory: PathBuf,
     /// The keys of the builds, indexed by [`BuildSide`].
     builds: [Option<String>; 2],
-    /// The file that holds `began` until the gate has passed, or `None` if the candidate has no identity.
-    unfinished: Option<PathBuf>,
+    /// The file that holds `opened` until the gate has passed.
+    unfinished: PathBuf,
+    /// When the first gate of these builds started that has not been followed by a pass.
+    pub opened: Timestamp,
     /// When the first process of this gate started. Older trials belong to other gates.
     pub began: Timestamp,
 }
@@ -44,35 +46,35 @@ impl GateCache {
             builds[1] = builds[1].take().map(|key| key + "\nprevious");
         }
         let [candidate, previous] = builds.each_ref().map(Option::as_deref);
-        let unfinished = candidate.map(|candidate| {
-            directory.join(key(&[candidate, previous.unwrap_or_default()]) + ".unfinished")
-        });
-        let began = unfinished
-            .as_deref()
-            .and_then(read)
-            .unwrap_or_else(clock::timestamp);
-        if let Some(path) = &unfinished {
-            write(path, &began);
-        }
+        let of_scripts = identities.candidate.parts.join("\n");
+        let name = key(&[
+            candidate.unwrap_or(&of_scripts),
+            previous.unwrap_or_default(),
+        ]);
+        let unfinished = directory.join(name + ".unfinished");
+        let opened = read(&unfinished).unwrap_or_else(clock::timestamp);
+        write(&unfinished, &opened);
         Ok(GateCache {
+            began: candidate.map_or_else(clock::timestamp, |_| opened),
             directory,
             builds,
             unfinished,
-            began,
+            opened,
         })
     }
 
     /// Returns whether rerunning the gate would continue it.
     pub fn can_continue(&self) -> bool {
-        self.unfinished.is_some()
+        self.builds[BuildSide::Candidate as usize].is_some()
     }
 
     /// Makes the next gate of these builds run every plan again.
     pub fn finish(&self) {
-        if let Some(path) = &self.unfinished
-            && let Err(error) = fs::remove_file(path)
-        {
-            warn(format_args!("failed to remove {}: {error}", path.display()));
+        if let Err(error) = fs::remove_file(&self.unfinished) {
+            warn(format_args!(
+                "failed to remove {}: {error}",
+                self.unfinished.display()
+            ));
         }
     }
 

@@ -11,6 +11,7 @@ use serde::Serialize;
 use super::comparison::{ComparisonResult, Occurrences, SymptomComparison};
 use super::evidence::GateEvidence;
 use super::samples::PlanSamples;
+use crate::findings::damage::Damage;
 use crate::findings::known::KnownFindings;
 use crate::findings::waiver::Waiver;
 
@@ -30,6 +31,9 @@ pub struct ComparedFinding {
     /// Whether the finding is an outage that never ended.
     #[serde(skip)]
     is_lasting: bool,
+    /// The worst damage of the finding under any plan.
+    #[serde(skip)]
+    pub damage: Option<Damage>,
     /// The waiver, if it decides the result.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub waiver: Option<Waiver>,
@@ -77,6 +81,15 @@ pub fn compared(evidence: &GateEvidence, known: &KnownFindings) -> Vec<ComparedF
     // one.
     let mut seen = BTreeSet::new();
     all.retain(|one| seen.insert((one.id.clone(), one.is_accepted && !one.is_new_harm)));
+    for one in &mut all {
+        let samples = evidence
+            .plans()
+            .iter()
+            .flat_map(|plan| &plan.samples.candidate);
+        let occurrences = samples.flat_map(|sample| &sample.occurrences);
+        let own = occurrences.filter(|found| found.has_current_id(&one.id));
+        one.damage = own.filter_map(Damage::of).max();
+    }
     all
 }
 
@@ -132,6 +145,7 @@ impl ComparedFinding {
             result: one.result,
             is_accepted,
             is_new_harm: one.is_new_harm(),
+            damage: None,
             is_lasting: violation.is_fatal && occurrence.is_timing_related(),
             waiver: one
                 .waiver

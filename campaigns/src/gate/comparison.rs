@@ -3,7 +3,7 @@
 use keyquake_findings::{FindingOccurrence, ViolationGroup};
 use serde::Serialize;
 
-use super::odds::{PairEvidence, rank_odds, suspicion};
+use super::odds::{PairEvidence, sequential_rank_odds, suspicion};
 use super::preemption::ViolationStep;
 use super::samples::{BuildSample, BuildSide, EvidenceGapKind, PlanRole, PlanSamples, is_harm};
 use crate::findings::waiver::Waiver;
@@ -203,7 +203,7 @@ fn compare(
         repeats: repeats.len(),
         pairs: PairEvidence::of(repeats, &old),
         suspicion: suspicion(&new, &old),
-        wider: is_wider.then(|| rank_odds(&new, &old)).flatten(),
+        wider: is_wider.then(|| sequential_rank_odds(&new, &old)).flatten(),
         may_be_load: false,
         failure,
         result: ComparisonResult::Undecided,

@@ -223,7 +223,8 @@ fn compared_problem(
         needs_time: kind == ProblemKind::Undecided
             && finding.failure.is_none()
             && !finding.is_new_harm,
-        waiver: (kind != ProblemKind::Finding).then(|| outline.blank_waiver(&finding.id)),
+        waiver: (kind != ProblemKind::Finding)
+            .then(|| outline.blank_waiver(&finding.id, finding.damage)),
         ..Problem::compared(kind, &finding.id, result, parts, &finding.run)
     })
 }

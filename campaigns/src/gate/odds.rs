@@ -58,9 +58,16 @@ pub fn suspicion(candidate: &[u64], previous: &[u64]) -> f64 {
     (rises.fold(f64::NEG_INFINITY, f64::max) - equal).exp()
 }
 
+/// Returns [`rank_odds`], discounted because the gate looks at them after every trial. Each doubling of the number of
+/// trials gives equal builds another chance.
+pub fn sequential_rank_odds(candidate: &[u64], previous: &[u64]) -> Option<f64> {
+    let pairs = shown(candidate).min(shown(previous)).max(1);
+    Some(rank_odds(candidate, previous)? / (1.0 + (pairs as f64).ln()))
+}
+
 /// Returns the odds against the candidate's extents ranking as high as they do by chance, or `None` unless they are
 /// higher in two thirds of all pairs of occurrences. This is the exact Mann-Whitney test.
-pub fn rank_odds(candidate: &[u64], previous: &[u64]) -> Option<f64> {
+fn rank_odds(candidate: &[u64], previous: &[u64]) -> Option<f64> {
     let (new, old) = (shown(candidate), shown(previous));
     let pairs = candidate
         .iter()

@@ -264,9 +264,7 @@ impl PlanSamples {
     }
 
     pub fn waiver(&self, finding: &FindingOccurrence) -> Option<&Waiver> {
-        self.waivers
-            .iter()
-            .find(|waiver| finding.has_current_id(&waiver.id))
+        self.waivers.iter().find(|waiver| waiver.covers(finding))
     }
 
     pub fn has_run_alone(&self) -> bool {

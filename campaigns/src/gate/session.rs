@@ -12,6 +12,7 @@ use super::identity::short_name;
 use super::result::{GateResult, RANDOM};
 use super::samples::{PlanRole, PlanSamples};
 use crate::campaign::named::Untried;
+use crate::findings::damage::Damage;
 use crate::findings::known::KnownFindings;
 use crate::findings::waiver::Waiver;
 use crate::share::kind::JobKind;
@@ -85,6 +86,9 @@ pub struct GateOutline {
     /// The identity of the previous release.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub previous: Vec<String>,
+    /// Distinguishes this gate from later ones with the same identities. Set only if a script starts a build.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub block_pre_existing: bool,
     /// The names of the built-in plans.
@@ -120,8 +124,12 @@ impl GateOutline {
     }
 
     /// Returns the entry that would waive a finding in this gate, once it has a reason.
-    pub fn blank_waiver(&self, id: &str) -> Waiver {
+    pub fn blank_waiver(&self, id: &str, damage: Option<Damage>) -> Waiver {
+        let (fatal, extent) = Damage::to_keys(damage);
         Waiver {
+            gate: self.name.clone(),
+            fatal,
+            extent,
             id: id.to_owned(),
             candidate: short_name(&self.programs),
             previous: short_name(&self.previous),
@@ -131,9 +139,10 @@ impl GateOutline {
 
     /// Returns the waivers that name the builds of this gate.
     pub fn waivers(&self, known: &KnownFindings) -> Vec<Waiver> {
-        let own = self.blank_waiver("");
-        let applies =
-            |one: &&Waiver| (&one.candidate, &one.previous) == (&own.candidate, &own.previous);
+        let own = self.blank_waiver("", None);
+        let applies = |one: &&Waiver| {
+            (&one.candidate, &one.previous, &one.gate) == (&own.candidate, &own.previous, &own.gate)
+        };
         known.waivers.iter().filter(applies).cloned().collect()
     }
 

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use keyquake_docker::ImageSource;
 use keyquake_plan::Programs;
 use keyquake_results::digest_file;
@@ -75,6 +75,5 @@ pub fn digests(binaries: &Programs) -> anyhow::Result<Vec<String>> {
 
 /// Returns the digest of the running keyquake binary.
 pub fn own_digest() -> anyhow::Result<String> {
-    let own = std::env::current_exe().context("failed to locate the keyquake binary")?;
-    Ok(digest_file(&own)?)
+    Ok(digest_file(Path::new("/proc/self/exe"))?)
 }

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
@@ -10,7 +11,7 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use keyquake_check::JudgedRun;
 use keyquake_plan::{Plan, Programs};
-use keyquake_runner::{RunError, RunErrorKind, RunOptions};
+use keyquake_runner::{PinnedBinaries, RunError, RunErrorKind, RunOptions};
 
 use super::progress::TrialProgress;
 use super::width::Width;
@@ -100,9 +101,11 @@ pub fn run_all<Q: TrialQueue>(
 ) -> anyhow::Result<()> {
     let running = &AtomicUsize::new(0);
     let starts = &AtomicUsize::new(0);
+    let pinned = Arc::<PinnedBinaries>::default();
     thread::scope(|scope| {
         let (sender, receiver) = mpsc::channel();
         let start = |trial: Trial<Q::About>| {
+            keyquake_systems::trust::check(trial.plan.cluster.system)?;
             crate::notices::print(&trial.plan);
             let sender = sender.clone();
             let at_start = running.fetch_add(1, Ordering::SeqCst) + 1;
@@ -110,6 +113,7 @@ pub fn run_all<Q: TrialQueue>(
             let shown = progress.add_trial(Q::name(&trial));
             let options = RunOptions {
                 observer: shown.clone(),
+                pinned: Some(pinned.clone()),
                 programs: Q::binaries(&trial).unwrap_or(&options.programs).clone(),
                 ..options.clone()
             };

@@ -4,17 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
 
 use keyquake_plan::Plan;
-use keyquake_systems::{embedded_commands, ignored_variables};
+use keyquake_systems::ignored_variables;
 
-/// Prints the commands that a plan embeds, and the variables that its nodes do not inherit. A command can run many
-/// plans, so each notice is printed only once per process.
+/// Prints the variables that the nodes of a plan do not inherit. A command can run many plans, so each
+/// notice is printed only once per process.
 pub fn print(plan: &Plan) {
-    if let Some(commands) = embedded_commands(plan.cluster.system) {
-        print_once(format!(
-            "warning: the plan embeds a store file, whose commands run with your privileges:\n  {}",
-            commands.join("\n  ")
-        ));
-    }
     let ignored = ignored_variables(plan.cluster.system);
     if !ignored.is_empty() && plan.cluster.runtime.is_process() {
         print_once(format!(

@@ -39,6 +39,17 @@ pub struct RunEvidence {
     pub corrupted_ns: Option<u64>,
     /// When each write to a register or list was acknowledged. Needed only if the evidence has envelope listings.
     pub acknowledged_ns: Vec<u64>,
+    pub other_files: Vec<OtherFiles>,
+}
+
+/// A file or directory that a node wrote, apart from its final disk and the copies of that.
+#[derive(Clone, Debug)]
+pub struct OtherFiles {
+    /// The node's Raft ID, or `None` if any node may have written the files.
+    pub node: Option<String>,
+    pub path: PathBuf,
+    /// Whether keyquake passes keys to the node in these files.
+    pub may_hold_keys: bool,
 }
 
 /// A rotation after which the leader reported a new key version.

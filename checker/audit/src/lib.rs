@@ -45,8 +45,8 @@ pub use disk::vault::vault_envelopes;
 pub use disk::{DiskError, files as files_below};
 pub use evidence::{
     CallKind, CatchUp, Collection, ConfirmedRotation, CpuLoad, EVIDENCE_FORMAT, EvidenceIndex,
-    KeyCall, LeaderChange, MemberService, NodeCopy, NodeProcess, NodeResponse, ReplicaProgress,
-    RunEvidence, SidecarCopy,
+    KeyCall, LeaderChange, MemberService, NodeCopy, NodeProcess, NodeResponse, OtherFiles,
+    ReplicaProgress, RunEvidence, SidecarCopy,
 };
 pub use keyquake_formats::canary::Canary;
 pub use keyquake_record::{Location, Place, Verdict, Violation};

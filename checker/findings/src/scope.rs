@@ -38,6 +38,9 @@ pub struct OccurrenceScope {
     /// Whether a read is stale only if concurrent writes were applied in the order that their responses imply.
     #[serde(skip_serializing_if = "Not::not")]
     pub may_be_lost_update: bool,
+    /// Whether the writes involved are too far apart in time to conflict.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub is_sequential: bool,
     /// Whether writes are missing after a power loss.
     #[serde(skip_serializing_if = "Not::not")]
     pub is_after_power_loss: bool,

@@ -5,7 +5,7 @@
 //!
 //! - ROL-BARRIER covers operations in flight while Raft log encryption was being enabled, and writes that never succeed
 //!   afterwards. An anomaly that also occurred before the barrier is not attributed to it.
-//! - ROL-HALT covers responses from a member that has halted.
+//! - ROL-HALT covers responses from a member that has halted. A halt loses nothing, so this excludes lost writes.
 
 use elle_rs::history::words;
 use keyquake_invariants::Invariant;
@@ -16,6 +16,7 @@ use keyquake_rollout::{Call, Outcome};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::run::{Operation, Run, violated};
+use crate::survey::keys;
 
 /// Copies each violation that a step may have caused into the verdict of the corresponding rollout invariant.
 pub(crate) fn add(run: &Run<'_>, invariants: &mut Vec<InvariantVerdict>) {
@@ -42,7 +43,9 @@ pub(crate) fn add(run: &Run<'_>, invariants: &mut Vec<InvariantVerdict>) {
             at_barriers.push(explained_by(violation, &barrier.describe()));
         }
         let served = |halt: &&Halt| of_finding().any(|op| halt.served(op));
-        if let Some(halt) = halts.iter().find(served) {
+        if let Some(halt) = halts.iter().find(served)
+            && !involves_lost_write(violation, invariants, &operations)
+        {
             of_halted.push(explained_by(violation, &halt.describe()));
         }
     }
@@ -66,6 +69,18 @@ pub(crate) fn operations(invariants: &[InvariantVerdict]) -> FxHashSet<u64> {
     findings
         .flat_map(|violation| violation.ops.iter().copied())
         .collect()
+}
+
+/// Returns whether a violation concerns a key that has lost writes, which the healthy nodes then show too.
+fn involves_lost_write(
+    violation: &Violation,
+    invariants: &[InvariantVerdict],
+    operations: &FxHashMap<u64, Operation<'_>>,
+) -> bool {
+    let named = violation.ops.iter().filter_map(|op| operations.get(op));
+    let accessed = Vec::from_iter(named.flat_map(|one| keys(&one.invocation.action)));
+    findings_of(invariants, &[Invariant::Dur])
+        .any(|lost| lost.key.is_some_and(|key| accessed.contains(&key)))
 }
 
 /// Returns whether clients saw the same anomaly before Raft log encryption was enabled.
@@ -214,7 +229,10 @@ fn halts(run: &Run<'_>) -> Vec<Halt> {
         }
         if matches!(observed, Outcome::Halts(_)) {
             let from_ns = event.time_ns;
-            let until_ns = None;
+            // A restart after a fault has no outcome if it succeeds.
+            let mut starts = run.observed.starts.iter();
+            let restart = starts.find(|start| start.node == node && start.from_ns > from_ns);
+            let until_ns = restart.map(|start| start.from_ns);
             halts.push(Halt {
                 node,
                 from_ns,

@@ -43,6 +43,8 @@ struct Operation {
     /// Whether the change was acknowledged.
     is_certain: bool,
     observation: KeyObservation,
+    /// Whether a lagging replica may have responded. A request that can change the key goes through the log.
+    is_read: bool,
 }
 
 #[derive(Default)]
@@ -131,6 +133,7 @@ fn operation(
         change,
         is_certain,
         observation,
+        is_read: matches!(&*invocation.function, "read" | "contains" | "size"),
     })
 }
 
@@ -176,6 +179,31 @@ impl DeletedKey {
         lifetime
     }
 
+    /// Returns whether replica lag can explain every response that misses an element before its deletion. The final reads
+    /// decide about an element that is never deleted.
+    fn may_lag(&self, lifetime: &Lifetime) -> bool {
+        let added = lifetime.added;
+        let later = lifetime
+            .deletions
+            .iter()
+            .filter(|one| one.end > added.start);
+        let Some(deleted) = later.map(|one| one.start).min() else {
+            return false;
+        };
+        let is_newer = |element: &u64| {
+            let mut operations = self.operations.iter();
+            operations.any(|one| one.adds() == Some(*element) && one.span.start > added.end)
+        };
+        let mut misses = self.operations.iter().filter(|one| {
+            one.span.start > added.end
+                && one.span.end < deleted
+                && lifetime.missing.contains(&one.span)
+        });
+        misses.all(|one| {
+            one.is_read && !matches!(&one.observation, KeyObservation::Elements(all) if all.iter().any(is_newer))
+        })
+    }
+
     /// Returns the violations of the model, each as an anomaly, its operations and an explanation.
     fn contradictions(&self) -> Vec<(Anomaly, Vec<u64>, String)> {
         let lifetimes = self.lifetimes();
@@ -184,6 +212,11 @@ impl DeletedKey {
         for (element, lifetime) in lifetimes {
             match lifetime.presence() {
                 Ok(presence) => presences.push((element, lifetime, presence)),
+                Err(Contradiction::Lost(read)) if self.may_lag(&lifetime) => wrong.push((
+                    Anomaly::StaleRead,
+                    vec![lifetime.added.start, read.start],
+                    format!("a read did not find element {element}, which was added and only deleted later"),
+                )),
                 Err(contradiction) => wrong.push(explain(element, &lifetime, contradiction)),
             }
         }
@@ -362,6 +395,49 @@ fn conclude(id: Invariant, keys: &BTreeMap<u64, DeletedKey>) -> InvariantVerdict
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_element_is_lost_only_if_lag_cannot_explain_its_absence() {
+        let anomalies = |steps: &[(Change, Option<&[u64]>, bool)]| {
+            let operations = (0..)
+                .step_by(2)
+                .zip(steps)
+                .map(|(start, (change, seen, is_read))| Operation {
+                    span: Span {
+                        start,
+                        end: start + 1,
+                    },
+                    change: *change,
+                    is_certain: true,
+                    observation: seen.map_or(KeyObservation::Nothing, |all| {
+                        KeyObservation::Elements(all.to_vec())
+                    }),
+                    is_read: *is_read,
+                });
+            let key = DeletedKey {
+                operations: operations.collect(),
+                is_single: false,
+            };
+            Vec::from_iter(
+                key.contradictions()
+                    .into_iter()
+                    .map(|(anomaly, ..)| anomaly),
+            )
+        };
+        let [add, add_newer, delete] =
+            [Change::Add(1), Change::Add(2), Change::Delete].map(|one| (one, None, false));
+        let sees = |elements: &'static [u64], is_read| (Change::Nothing, Some(elements), is_read);
+        assert_eq!(
+            anomalies(&[add, sees(&[], true), delete]),
+            [Anomaly::StaleRead]
+        );
+        assert_eq!(anomalies(&[add, sees(&[], true)]), [Anomaly::Lost]);
+        assert_eq!(anomalies(&[add, sees(&[], false), delete]), [Anomaly::Lost]);
+        assert_eq!(
+            anomalies(&[add, add_newer, sees(&[2], true), delete]),
+            [Anomaly::Lost]
+        );
+    }
 
     #[test]
     fn claims_a_deletion_only_if_there_was_one() {

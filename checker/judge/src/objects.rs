@@ -29,6 +29,7 @@ use crate::former_leader::{ExemptReads, may_explain, without_late_reads};
 use crate::groups::{self, KeyFilter, Recheck};
 use crate::judgement::WorkloadStats;
 use crate::lost_elements::lost_elements;
+use crate::lost_values::lost_values;
 use crate::malformed_responses::MalformedResponses;
 use crate::run::inconclusive;
 use crate::stats::Counting;
@@ -235,7 +236,10 @@ impl ObjectHistory {
             verdicts.invariants.extend(across);
         }
         if verdict.verdict == Verdict::Violated && elle_model.is_some() {
-            verdict.findings.splice(..0, lost_elements(&self.path)?);
+            let lost = lost_values(&self.path, self.model, context.timeline.final_ns)?;
+            verdict
+                .findings
+                .splice(..0, lost_elements(&self.path)?.into_iter().chain(lost));
         }
         let wrong: Vec<_> = survey
             .duplicates

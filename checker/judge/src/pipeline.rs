@@ -13,7 +13,7 @@ use crate::former_leader::{self, WithoutLateReads};
 use crate::judgement::Judgement;
 use crate::objects::{self, ObjectHistory, ObjectVerdicts};
 use crate::recorded::{InMemory, Recorded};
-use crate::{lost_writes, operations, reduced_load, revisions};
+use crate::{failed_starts, lost_writes, operations, reduced_load, revisions};
 
 /// The results of the disk audit that contribute to a verdict.
 #[derive(Clone, Debug, Default)]
@@ -137,6 +137,9 @@ fn histories<H: Recorded + ?Sized>(
     add_verdicts(result, shortage);
     add_verdicts(result, context.survey.malformed_responses.verdict(None));
     add_verdicts(result, revisions::check(run, &context, expectations));
+    let unreadable =
+        failed_starts::check(result, &context.timeline, &run.observations, expectations);
+    add_verdicts(result, unreadable);
     Ok(checked)
 }
 

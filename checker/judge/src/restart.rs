@@ -95,7 +95,7 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
         0 if unchecked > 0 => inconclusive(
             ID,
             format!(
-                "{} failed after an operator step with an unknown outcome, so keyquake cannot determine whether the \
+                "{} failed after an operator step with an unknown or unexpected outcome, so keyquake cannot determine whether the \
                  failure was expected",
                 counted(unchecked, "node start")
             ),
@@ -128,7 +128,7 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
             findings,
         ),
     };
-    Some(verdict.exercised_by(exercised))
+    Some(verdict.exercised_by(exercised).skipping(&started.skips))
 }
 
 /// Checks whether CPU starvation can explain a failed heal. That is the case if no process exited with an error since
@@ -149,7 +149,7 @@ fn is_starved_timeout(start_ns: u64, failed: &FaultEvent, run: &Run<'_>) -> bool
 
 /// Reports the calls that halted the replicas after an earlier violation.
 ///
-/// The rollout model allows any outcome on the nodes that a violation has affected. But no state justifies committing
+/// The rollout model allows any outcome of a call to a node that a violation has affected. But no state justifies committing
 /// an entry that cannot be applied, and the earlier violation must not hide that bug.
 fn unpredicted_halts(timeline: &Timeline) -> impl Iterator<Item = Violation> {
     let is_unpredicted_halt = |one: &&StepOutcome| {
@@ -187,7 +187,7 @@ fn unchecked_failures(timeline: &Timeline) -> usize {
     let since_unknown = timeline
         .outcomes
         .iter()
-        .skip_while(|one| one.is_allowed().is_some());
+        .skip_while(|one| one.is_allowed() == Some(true) || one.facts.skipped.is_some());
     let is_unchecked = |one: &&StepOutcome| {
         one.event.invariant == ID && one.expected.as_deref() == Some(&[Outcome::Any])
     };

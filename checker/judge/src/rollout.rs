@@ -3,11 +3,11 @@
 //! The history records the allowed outcomes and the observed outcome of each step. This module checks that the observed
 //! outcome is among the allowed ones.
 
-use elle_rs::history::words;
+use elle_rs::history::{ExitEvent, words};
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::{
-    FindingFacts, InvariantVerdict, StarvedTime, StepOutcome, StepSubject, SubjectKind, Violation,
-    counted, fault_number,
+    FaultInterval, FindingFacts, InvariantVerdict, Skip, Skips, StarvedTime, StepOutcome,
+    StepSubject, SubjectKind, Violation, counted, fault_number,
 };
 use keyquake_rollout::Outcome;
 
@@ -15,7 +15,10 @@ use crate::run::{Run, inconclusive, seconds, unexercised, valid, violated};
 use crate::step_subjects::{exercises, missing_subject};
 
 /// The errors with which a store rejects a step if a member or the KMS does not respond in time.
-const TIMEOUTS: [&str; 2] = ["member-unreachable", "kms-unavailable"];
+const TIMEOUTS: [&str; 2] = [UNREACHABLE, "kms-unavailable"];
+const UNREACHABLE: &str = "member-unreachable";
+/// How long after a halt its event may be recorded, because the process is given time to exit.
+const HALT_RECORDED_WITHIN_NS: u64 = 5_000_000_000;
 /// How long a member may still appear unreachable after a period of CPU starvation, while its connections recover.
 const RECONNECT_NS: u64 = 2_000_000_000;
 
@@ -39,7 +42,7 @@ fn one(run: &Run<'_>, id: &str, starved: &[StarvedTime]) -> InvariantVerdict {
         "outcome",
     );
     let exercised = (tally.exercised + tally.findings.len()) as u64;
-    match (tally.findings.len(), tally.unknown) {
+    let verdict = match (tally.findings.len(), tally.unknown) {
         (0, 0) if exercised == 0 => unexercised(id, missing_subject(id)),
         (0, 0) => valid(id, format!("{outcomes} as expected: {}", tally.describe())),
         (0, unknown) if unknown == tally.starved => inconclusive(
@@ -57,7 +60,8 @@ fn one(run: &Run<'_>, id: &str, starved: &[StarvedTime]) -> InvariantVerdict {
             let reason = format!("{unmet} of {outcomes} differed from the expected result");
             violated(id, reason, tally.findings)
         }
-    }.exercised_by(exercised)
+    };
+    verdict.exercised_by(exercised).skipping(&tally.skips)
 }
 
 /// The counts and violations for the step outcomes that test one invariant.
@@ -70,6 +74,7 @@ pub(crate) struct Tally {
     /// How many of the unknown outcomes are rejections that CPU starvation can explain.
     starved: usize,
     pub findings: Vec<Violation>,
+    pub skips: Skips,
     seen: Vec<(String, usize)>,
 }
 
@@ -78,6 +83,10 @@ impl Tally {
         let mut tally = Tally::default();
         let outcomes = run.timeline.outcomes.iter().enumerate();
         for (position, outcome) in outcomes.filter(|(_, outcome)| outcome.event.invariant == id) {
+            if let Some(skip) = skip(run, outcome) {
+                tally.skips.add(skip, 1);
+                continue;
+            }
             match outcome.is_allowed() {
                 Some(true) => {
                     tally.allowed += 1;
@@ -117,6 +126,37 @@ impl Tally {
             .collect::<Vec<_>>()
             .join(", ")
     }
+}
+
+/// Returns why an outcome is neither a violation nor evidence for its invariant.
+fn skip(run: &Run<'_>, outcome: &StepOutcome) -> Option<Skip> {
+    let allows_any = (outcome.expected.iter().flatten()).any(|one| *one == Outcome::Any);
+    let is_start_or_call = outcome.facts.subject.kind != SubjectKind::Other;
+    match (outcome.facts.skipped, outcome.is_allowed()) {
+        (_, Some(false)) => {
+            is_rejected_for_failed_member(run, outcome).then_some(Skip::FailedMember)
+        }
+        (Some(Skip::UnknownNodeState), None) => None,
+        (None, Some(true)) if allows_any && is_start_or_call => Some(Skip::UnspecifiedOutcome),
+        (skip, _) => skip,
+    }
+}
+
+/// Checks whether a step was rejected for an unreachable member while one had exited or halted unexpectedly. The rollout
+/// model counts such a member as reachable for as long as its process runs.
+fn is_rejected_for_failed_member(run: &Run<'_>, outcome: &StepOutcome) -> bool {
+    let end_ns = outcome.event.time_ns;
+    let step = run.timeline.faults.get(&outcome.event.fault);
+    let start_ns = step.map_or(end_ns, FaultInterval::start_ns);
+    let is_down = |(exit, _): &(ExitEvent, _)| {
+        let mut starts = run.observed.starts.iter();
+        exit.time_ns <= end_ns.saturating_add(HALT_RECORDED_WITHIN_NS)
+            && !starts.any(|start| {
+                start.node == exit.node && (exit.time_ns..start_ns).contains(&start.from_ns)
+            })
+    };
+    matches!(&outcome.observed, Some(Outcome::Refused(Some(name))) if name == UNREACHABLE)
+        && run.timeline.exits.iter().any(is_down)
 }
 
 /// Checks whether a step was rejected because of a timeout while nodes were starved of CPU time. The KMS shares the

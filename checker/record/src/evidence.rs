@@ -10,10 +10,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::cpu_load::CpuLoad;
 use crate::probes::ProbeLog;
+use crate::skips::Skips;
 use crate::store_keys::StoreKeys;
 
 /// The path of the index, relative to the run directory.
 pub const EVIDENCE_FILE: &str = "evidence/evidence.json";
+
+/// The directory of the files that the nodes removed, as `NODE/NUMBER/PATH`.
+pub const REMOVED_FILES: &str = "evidence/removed";
 
 /// The version of `evidence.json` that this code writes, and the newest it reads.
 pub const EVIDENCE_FORMAT: u32 = 1;
@@ -59,6 +63,9 @@ pub struct EvidenceIndex {
     /// The processes that ran during the workloads, oldest first. Unlike `loads`, they are recorded for every run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub starts: Vec<NodeStart>,
+    /// How many files are missing from [`REMOVED_FILES`]. `None` if the run did not keep such files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub removed_files: Option<Skips>,
 }
 
 /// A start of a node, and its result.

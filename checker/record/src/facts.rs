@@ -7,6 +7,7 @@ use std::{fs, io};
 use serde::{Deserialize, Serialize};
 
 use crate::rotation::{KeyChangeFacts, RotationFacts};
+use crate::skips::Skip;
 use crate::subject::StepSubject;
 
 /// The structured details of a fault event.
@@ -94,6 +95,9 @@ pub struct OutcomeFacts {
     /// The key that a call requested to retire.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_id: Option<u32>,
+    /// Why the outcome was not checked, or only for failures.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub skipped: Option<Skip>,
 }
 
 impl OutcomeFacts {
@@ -104,6 +108,7 @@ impl OutcomeFacts {
             log_line,
             log_index: None,
             key_id: None,
+            skipped: None,
         }
     }
 }

@@ -76,6 +76,7 @@ pub(crate) fn exit_line(log: &str, time_ns: u64) -> Option<String> {
 pub(crate) fn outcome(event: &OutcomeEvent) -> OutcomeFacts {
     OutcomeFacts {
         key_id: None,
+        skipped: None,
         subject: subject(&event.subject),
         log_line: log_line(&event.evidence).map(str::to_owned),
         log_index: log_index(&event.evidence),

@@ -26,6 +26,7 @@ mod probes;
 mod revisions;
 mod rotation;
 mod run;
+mod skips;
 mod stable_hash;
 mod starved;
 mod store_keys;
@@ -43,8 +44,8 @@ pub use elle_rs::history::FaultStep;
 pub use cpu_load::CpuLoad;
 pub use evidence::{
     CatchUp, Collection, EVIDENCE_FILE, EVIDENCE_FORMAT, EvidenceIndex, LeaderChange,
-    MemberService, NodeCopy, NodeProcess, NodeResponse, NodeStart, ReplicaProgress, SidecarCopy,
-    TimeApart,
+    MemberService, NodeCopy, NodeProcess, NodeResponse, NodeStart, REMOVED_FILES, ReplicaProgress,
+    SidecarCopy, TimeApart,
 };
 pub use facts::{
     EventFacts, ExitFacts, Facts, FaultFacts, LinkFacts, MembershipFacts, OutcomeFacts,
@@ -58,7 +59,7 @@ pub use object_entry::{EARLY_EXPIRY, ObjectEntry, object_entries};
 pub use observations::{FailedProcess, Leadership, Observations};
 pub use operations::{
     COMPACTED_CLASS, KEYS_PER_WORKLOAD, MALFORMED_RESPONSE_CLASS, REJECTION_CLASSES,
-    RecordedOperation, changes,
+    RecordedOperation, UNSUPPORTED_CLASS, changes,
 };
 pub use place::Place;
 pub use probes::{Downtime, ProbeGap, ProbeLog, ProbeOperation};
@@ -68,6 +69,7 @@ pub use revisions::{
 };
 pub use rotation::{KeyChangeCrash, KeyChangeFacts, KillPoint, RotationFacts, RotationKill};
 pub use run::{EVENT_BYTES_MAX, ReadRunError, RecordedRun, size_of_event};
+pub use skips::{Skip, Skips};
 pub use stable_hash::stable_hash;
 pub use starved::StarvedTime;
 pub use store_keys::{ReportedVersion, StoreKeys, StoredListing};

@@ -1,7 +1,8 @@
 //! Reads a node's log, in which each line has a timestamp, a stream name and the text.
 
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
-use std::{fs, io};
 
 /// The marker that keyquake writes to the log when it starts a process.
 pub const PROCESS_STARTED: &str = " --- started ";
@@ -16,10 +17,44 @@ const ERROR_LEVELS: [&str; 7] = [
     r#""level":"fatal""#,
 ];
 
-/// Reads a node's log from the directory `logs`.
+/// How much [`read_node_log`] keeps from the start of a log, and from the end of each process's output.
+const KEPT_BYTES: usize = 8 << 20;
+
+/// Reads a node's log from the directory `logs`. Of a long log, this returns the start, keyquake's own notes, and the
+/// output that precedes each note and the end.
 pub fn read_node_log(logs: &Path, node: &str) -> io::Result<String> {
-    let bytes = fs::read(logs.join(format!("{node}.log")))?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
+    let log = BufReader::new(File::open(logs.join(format!("{node}.log")))?);
+    Ok(String::from_utf8_lossy(&abridge(log, KEPT_BYTES)?).into_owned())
+}
+
+fn abridge(mut log: impl BufRead, kept_bytes: usize) -> io::Result<Vec<u8>> {
+    let mut text = Vec::new();
+    log.by_ref()
+        .take(kept_bytes as u64)
+        .read_to_end(&mut text)?;
+    log.read_until(b'\n', &mut text)?;
+    let mut fixed = text.len();
+    loop {
+        let start = text.len();
+        if log.read_until(b'\n', &mut text)? == 0 {
+            return Ok(text);
+        }
+        if text[start..]
+            .trim_ascii_start()
+            .split(|byte| *byte == b' ')
+            .nth(1)
+            == Some(b"---")
+        {
+            fixed = text.len();
+        } else if start - fixed > 2 * kept_bytes {
+            let older = &text[fixed..start - kept_bytes];
+            let whole_lines = older
+                .iter()
+                .rposition(|byte| *byte == b'\n')
+                .map_or(0, |at| at + 1);
+            text.drain(fixed..fixed + whole_lines);
+        }
+    }
 }
 
 /// Strips the timestamp and stream name from a line. Returns `None` for keyquake's own notes.
@@ -56,4 +91,25 @@ pub fn reports_panic(line: &str) -> bool {
         !(line[..at].ends_with(JOINERS) || after.starts_with(JOINERS) || after.starts_with(".go"))
     };
     line.contains("exception in thread") || line.match_indices("panic").any(is_report)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_log_keeps_the_end_of_each_process() {
+        let chatter = "  1.0 err slow request\n".repeat(10_000);
+        let first_exit = "  1.1 err panic: a\n  1.2 --- exited with code 2\n  1.3 --- started n1\n";
+        let log = format!("  0.1 --- started n1\n{chatter}{first_exit}{chatter}  2.0 err last\n");
+        let text = String::from_utf8(abridge(log.as_bytes(), 1_000).unwrap()).unwrap();
+        assert!(text.len() < 6_000 && text.contains(first_exit), "{text}");
+        assert!(
+            text.starts_with("  0.1 --- started") && text.ends_with("request\n  2.0 err last\n")
+        );
+        assert!(
+            text.lines()
+                .all(|line| log.contains(&format!("{line}\n")) && line.starts_with("  "))
+        );
+    }
 }

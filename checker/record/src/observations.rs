@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::evidence::{EvidenceIndex, NodeProcess, SidecarCopy, TimeApart};
+use crate::evidence::{EvidenceIndex, NodeProcess, NodeStart, SidecarCopy, TimeApart};
 use crate::legacy;
 use crate::node::node_position;
 use crate::probes::ProbeLog;
@@ -24,6 +24,7 @@ pub struct Observations {
     /// The periods in which the host had less CPU time than the store needed. They include the starved periods.
     pub busy: Vec<StarvedTime>,
     pub probes: Option<ProbeLog>,
+    pub starts: Vec<NodeStart>,
 }
 
 /// A node's process that exited with an error code.
@@ -109,6 +110,7 @@ impl Observations {
             busy: with_long_copies([host.busy, host.starved.clone()].concat(), copies()),
             starved: with_long_copies(host.starved, copies()),
             probes: stored.probes.clone(),
+            starts: stored.starts.clone(),
         }
     }
 }

@@ -13,6 +13,9 @@ pub const MALFORMED_RESPONSE_CLASS: &str = "malformed";
 /// The error class of a read that fails because the client's watcher missed changes that were compacted.
 pub const COMPACTED_CLASS: &str = "compacted";
 
+/// The error class of a command that the store does not implement.
+pub const UNSUPPORTED_CLASS: &str = "unsupported";
+
 /// The classes of a store's errors that no election, conflict, overload or configured size limit explains.
 pub const REJECTION_CLASSES: [&str; 7] = [
     "exec-abort",
@@ -20,7 +23,7 @@ pub const REJECTION_CLASSES: [&str; 7] = [
     "overflow",
     "unexpected",
     "unknown",
-    "unsupported",
+    UNSUPPORTED_CLASS,
     "wrong-type",
 ];
 

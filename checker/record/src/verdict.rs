@@ -4,6 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::skips::Skips;
 use crate::violation::Violation;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -75,6 +76,13 @@ impl InvariantVerdict {
     /// Returns whether the invariant is valid only because nothing in the run could have violated it.
     pub fn is_unexercised(&self) -> bool {
         self.verdict == Verdict::Valid && self.exercised == Some(0)
+    }
+
+    /// Adds the events that the checker did not judge.
+    #[must_use]
+    pub fn skipping(mut self, skips: &Skips) -> Self {
+        self.unchecked.extend(skips.describe());
+        self
     }
 
     /// Sets the number of events that could have violated the invariant. A violation proves that there was one.

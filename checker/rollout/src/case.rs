@@ -23,6 +23,8 @@ pub(crate) struct Prediction {
     pub invariant: Invariant,
     pub because: String,
     pub cases: Vec<Case>,
+    /// Whether more outcomes are allowed than the rules do, because a node is tainted.
+    pub is_relaxed: bool,
 }
 
 impl Prediction {
@@ -31,6 +33,7 @@ impl Prediction {
             invariant,
             because: because.into(),
             cases: Vec::new(),
+            is_relaxed: false,
         }
     }
 

@@ -20,6 +20,8 @@ pub struct Expectation {
     pub unchanged: bool,
     /// A human-readable statement of the rule that the expectation is based on.
     pub because: String,
+    /// Whether more outcomes are allowed than the rules do, because an earlier one left a node's state unknown.
+    pub is_relaxed: bool,
     cases: Vec<Consequences>,
 }
 
@@ -52,6 +54,7 @@ impl Expectation {
             members: Members::new(),
             unchanged: true,
             because: String::new(),
+            is_relaxed: false,
             cases: Vec::new(),
         };
         let mut rules: Vec<String> = Vec::new();
@@ -59,6 +62,7 @@ impl Expectation {
             if at == 0 {
                 merged.invariant = prediction.invariant;
             }
+            merged.is_relaxed |= prediction.is_relaxed;
             if !rules.contains(&prediction.because) {
                 rules.push(prediction.because.clone());
             }

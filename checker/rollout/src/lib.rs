@@ -6,8 +6,8 @@
 //! model keeps every possible cluster state, called a *world*, and drops the worlds that later observations rule out.
 //!
 //! The effect on members depends on the step's outcome (see [`Expectation::consequences`]). An outcome that no world
-//! allows is a finding (see [`Expectation::disagreements`]). The nodes involved are no longer checked, so that one
-//! finding does not cascade into many.
+//! allows is a finding (see [`Expectation::disagreements`]). The nodes involved are then *tainted*: they may accept
+//! what they should reject, so that one finding does not cascade into many, but they still must not fail.
 //!
 //! A table in `docs/encryption.md` lists the rules that allow a store more than one behavior, and the rules that no
 //! store follows.

@@ -34,6 +34,7 @@ impl Model {
             state,
             guard_applied: false,
             tainted: false,
+            has_failed: false,
             resumed_at: None,
         };
         let up = setups.iter().map(|setup| node(setup, State::Up));

@@ -27,8 +27,10 @@ pub(crate) struct Node {
     pub state: State,
     /// Whether a startup guard applied at the last start.
     pub guard_applied: bool,
-    /// Whether the node has behaved in a way that the model does not allow. Such a node is no longer checked.
+    /// Whether the node has behaved in a way that leaves its files in an unknown state.
     pub tainted: bool,
+    /// Whether a start has failed unexpectedly. The node counts as tainted until it serves again.
+    pub has_failed: bool,
     /// The applied log index at which the process started, if it is known to be lower than the node's previous applied
     /// index.
     pub resumed_at: Option<u64>,
@@ -58,7 +60,8 @@ impl Nodes {
     }
 
     pub fn is_tainted(&self, node: u16) -> bool {
-        self.get(node).is_none_or(|node| node.tainted)
+        self.get(node)
+            .is_none_or(|node| node.tainted || node.has_failed)
     }
 
     pub fn setup(&self, node: u16) -> Setup {

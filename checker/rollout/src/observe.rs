@@ -13,8 +13,8 @@ use crate::world::World;
 const WORLDS_MAX: usize = 64;
 
 impl Model {
-    /// Records the outcome of a step. If no world allows the outcome, the nodes involved are no longer checked, so
-    /// that one finding does not cascade into many.
+    /// Records the outcome of a step. If no world allows the outcome, the nodes whose state it affects are
+    /// tainted.
     pub fn observe(&mut self, step: &Step, seen: &Observation) {
         if let (Step::Call { .. }, Outcome::Halts(_)) = (step, &seen.outcome) {
             self.observe_halting_entry();
@@ -159,7 +159,13 @@ impl Model {
     }
 
     fn taint(&mut self, step: &Step, seen: &Observation) {
+        let has_failed = matches!(seen.outcome, Outcome::Refused(_) | Outcome::Halts(_));
         match step {
+            Step::Start { node, tampers, .. } if has_failed && tampers.is_empty() => {
+                if let Some(node) = self.nodes.get_mut(*node) {
+                    node.has_failed = true;
+                }
+            }
             Step::Start { node, .. }
             | Step::Save { node }
             | Step::Copy { node }
@@ -167,8 +173,8 @@ impl Model {
             | Step::Member { node, .. } => {
                 self.nodes.taint(*node);
             }
-            // A request that was never sent can't have changed a node.
-            Step::Call { .. } if seen.outcome == Outcome::Failed => {}
+            // A request that was rejected or never sent can't have changed a node.
+            Step::Call { .. } if matches!(seen.outcome, Outcome::Refused(_) | Outcome::Failed) => {}
             Step::Call { at, .. } => {
                 self.nodes.taint(*at);
                 let all: Vec<_> = self.worlds[0].members.keys().copied().collect();
@@ -237,6 +243,7 @@ impl Model {
         self.set_state(node, state);
         if let Some(node) = self.nodes.get_mut(node) {
             node.resumed_at = None;
+            node.has_failed &= *outcome != Outcome::Serves;
         }
     }
 
@@ -257,7 +264,9 @@ impl Model {
                     _ => State::Idle,
                 };
                 // A replaced node starts over with an empty disk, so it is checked again.
-                entry.tainted &= !(change == MemberChange::Replace && taken);
+                if change == MemberChange::Replace && taken {
+                    (entry.tainted, entry.has_failed) = (false, false);
+                }
             }
         }
     }

@@ -34,7 +34,7 @@ impl Start<'_> {
         if let Some(applied) = nodes.get(self.node).and_then(|node| node.resumed_at) {
             world.resume(self.node, applied);
         }
-        if let Some(because) = self.why_unpredictable(nodes, &world) {
+        if let Some(because) = self.why_unpredictable(&world) {
             return self.unconstrained(world, because);
         }
         let refusals = guards::start_refusals(&world, self.node, &self.setup);
@@ -43,14 +43,28 @@ impl Start<'_> {
             None => self.after_the_guards(nodes, &world),
         };
         add_refusals(&mut prediction, &refusals, &world);
+        if nodes.is_tainted(self.node) {
+            self.relax(&mut prediction, nodes, &world);
+        }
         prediction
     }
 
-    /// Returns the reason why the outcome of this start can't be predicted, or `None` if it can.
-    fn why_unpredictable(&self, nodes: &Nodes, world: &World) -> Option<&'static str> {
-        if nodes.is_tainted(self.node) {
-            return Some("the node had an unexpected outcome earlier, so its state is unknown");
+    /// Allows for the unknown state of a tainted node. It need not fail where the rules require that, and may do so with
+    /// any error. No state justifies a failure where they require none.
+    fn relax(&self, prediction: &mut Prediction, nodes: &Nodes, world: &World) {
+        prediction.because += "; the node had an unexpected outcome earlier";
+        let mut outcomes = prediction.cases.iter().map(|case| &case.outcome);
+        if outcomes.any(|outcome| outcome.allows(&Outcome::Serves)) {
+            return;
         }
+        prediction.is_relaxed = true;
+        prediction.may(Outcome::Refused(None), world.clone());
+        prediction.may(Outcome::Halts(None), world.clone());
+        prediction.cases.extend(self.serves(nodes, world).cases);
+    }
+
+    /// Returns the reason why the outcome of this start can't be predicted, or `None` if it can.
+    fn why_unpredictable(&self, world: &World) -> Option<&'static str> {
         if !world.members.contains_key(&self.node) {
             return Some("the node is not a member");
         }

@@ -49,7 +49,7 @@ impl Model {
             let mut world = world.clone();
             apply::settle(&mut world, &self.nodes).contains_key(&node)
         };
-        self.is_tainted(node) || self.worlds.iter().any(may_end)
+        self.worlds.iter().any(may_end)
     }
 
     /// Returns the setup of a node's last start, or `None` if there is no such node.
@@ -62,7 +62,7 @@ impl Model {
         self.nodes.is_up(node)
     }
 
-    /// Returns whether the node has behaved in a way that the model does not allow. Such a node is no longer checked.
+    /// Returns whether the node has behaved in a way that leaves its state unknown.
     pub fn is_tainted(&self, node: u16) -> bool {
         self.nodes.is_tainted(node)
     }

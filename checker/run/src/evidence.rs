@@ -62,6 +62,7 @@ pub fn of_run(
             .find(|(_, planned, _)| *planned.kind == BIT_FLIP || *planned.kind == FILE_DAMAGE)
             .map(|(_, _, fault)| fault.start_ns()),
         acknowledged_ns: Vec::new(),
+        other_files: Vec::new(),
     }
 }
 

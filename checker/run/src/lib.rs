@@ -13,9 +13,11 @@ mod integrity;
 mod manifest;
 mod names;
 mod object_canaries;
+mod other_files;
 mod report;
 mod subject;
 mod unfinished;
+mod unknown_load;
 
 use std::panic::resume_unwind;
 use std::path::PathBuf;
@@ -132,6 +134,12 @@ impl StoredRun {
         if self.plan.needs_keys() {
             checked.judgement.stats.encryption = audit.as_ref().map(audit::encryption_stats);
         }
+        let evidence = self.history.evidence.as_ref();
+        if self.history.timeline.read_back_ns.is_none()
+            && evidence.is_none_or(|evidence| evidence.machine.is_none())
+        {
+            unknown_load::discount(&mut checked.judgement);
+        }
         checked.judgement.require(&self.plan.require);
         let damage = self.integrity.apply(&mut checked.judgement);
         add_crash_frames(&mut checked.judgement, &self.dir.logs());
@@ -151,8 +159,8 @@ impl StoredRun {
     /// Checks the run again, and replaces its verdict, report and certificates.
     ///
     /// # Errors
-    /// Changes nothing and fails if the verdict cannot be written. The same holds if the run's files are damaged,
-    /// because the stored verdict may then be the only record of a violation.
+    /// Changes nothing and fails if the verdict cannot be written. The same holds if the run's files are damaged or a
+    /// violation cannot be checked again, because the stored verdict may then be the only record of a violation.
     pub fn replace_verdict(self) -> anyhow::Result<JudgedRun> {
         ensure!(
             !self.dir.is_in_use(),
@@ -166,6 +174,9 @@ impl StoredRun {
         } = self.check()?;
         if let Some(damage) = damage.filter(|_| self.dir.verdict_json().exists()) {
             bail!(damage);
+        }
+        if let Ok(stored) = self.dir.read_verdict() {
+            keep_violations(&stored, &checked.judgement)?;
         }
         self.dir.write_verdict(&checked.judgement)?;
         Ok(self.write_reports(info, checked, audit, Vec::new()))
@@ -243,6 +254,23 @@ impl StoredRun {
             uncertified: uncertified.unwrap_or_default(),
         }
     }
+}
+
+/// Fails if a violated invariant could not be checked again. Only a conclusive check may clear a violation.
+fn keep_violations(stored: &Judgement, new: &Judgement) -> anyhow::Result<()> {
+    for old in (stored.invariants.iter()).filter(|old| old.verdict == Verdict::Violated) {
+        let reason = match new.invariant(&old.id) {
+            Some(one) if one.verdict != Verdict::Inconclusive => continue,
+            Some(one) => &one.reason,
+            None if new.verdict == Verdict::Valid => continue,
+            None => "its evidence is missing",
+        };
+        bail!(
+            "the stored violation of {} is kept, because it could not be checked again: {reason}",
+            keyquake_invariants::label(&old.id)
+        );
+    }
+    Ok(())
 }
 
 /// Returns the value, or appends the error to `unwritten` and returns `None`.

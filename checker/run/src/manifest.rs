@@ -7,7 +7,7 @@ use std::{fs, io};
 use keyquake_audit::{SparseFile, files_below};
 use keyquake_cluster::KMS_RECORD_FILE;
 use keyquake_record::{counted, facts_path, grouped};
-use keyquake_results::{RunDir, write_atomically};
+use keyquake_results::{RunDir, SCRATCH, write_atomically};
 use keyquake_systems::KeyFiles;
 use keyquake_workloads::HISTORIES;
 use serde::{Deserialize, Serialize};
@@ -65,6 +65,7 @@ impl Manifest {
             root.join(HISTORIES),
             run.logs(),
             run.nodes(),
+            root.join(SCRATCH),
             run.evidence(),
         ] {
             paths.extend(files_below(&dir).unwrap_or_default());

@@ -12,7 +12,7 @@ use keyquake_record::{changes, node_position};
 use keyquake_results::RunInfo;
 use keyquake_systems::{KeyFiles, colliding_id};
 
-use super::{History, StoredRun, evidence, object_canaries};
+use super::{History, StoredRun, evidence, object_canaries, other_files};
 
 impl StoredRun {
     /// Returns the input for the audit, which consists of the run's disks and every value that the run may have
@@ -67,13 +67,16 @@ impl StoredRun {
             let started = evidence.loads.iter().any(|load| load.node == id);
             *index < cluster.nodes || started || node(*index).data_dir.exists()
         };
-        let nodes = (0..plan.all_nodes()).filter(had_disk).map(node).collect();
+        let nodes = Vec::from_iter((0..plan.all_nodes()).filter(had_disk).map(node));
         let raft_id = |name: &str| match node_position(name) {
             Some(index) => node(index).name,
             None => name.to_owned(),
         };
         let mut evidence = evidence::of_run(run, info, evidence, plan, &history.timeline, raft_id);
         evidence.damaged_files.extend(integrity.messages());
+        if plan.needs_keys() {
+            evidence.other_files = other_files::list(run, &nodes, raft_id);
+        }
         if encrypts_itself {
             history.each(|event| {
                 if let Event::Op(op) = event

@@ -194,6 +194,14 @@ impl Disks {
         found.map(|(_, disk, _)| disk)
     }
 
+    /// Returns the directory behind a node's data directory, which stays in place during a power loss. Returns `None`
+    /// if the disk has no such directory.
+    pub fn backing_data_dir(&self, node: u16) -> Option<PathBuf> {
+        let (_, disk, power) = self.nodes.get(usize::from(node))?;
+        power.as_ref()?;
+        Some(disk.root.join(power::FILES).join("data"))
+    }
+
     /// Cuts and restores the power of a node's disk, which discards unsynced data. The node must have exited. On
     /// error, the disk is left as it was. Blocks on disk I/O.
     pub fn cut_power(&self, node: u16, loss: Loss) -> Result<Lost, DiskError> {

@@ -256,6 +256,16 @@ impl Journal {
         })
     }
 
+    /// Kills the run's processes that have left their node's process group, as daemons do. Call this once all nodes
+    /// have exited.
+    pub fn kill_daemons(&self) -> io::Result<()> {
+        let kills = kill_marked(&self.marker, &Leaders::new(), |_| true)?;
+        if kills.failed.is_empty() {
+            return Ok(());
+        }
+        Err(io::Error::other(kills.failed.join("; ")))
+    }
+
     fn unwritable(&self, source: io::Error) -> JournalError {
         JournalError::Io {
             path: self.path.clone(),

@@ -135,6 +135,9 @@ impl ProcessRuntime {
 
     fn command(&self, spec: &NodeSpec, binary: &Path) -> Command {
         let mut command = companions::command(binary, &spec.launch);
+        if let Some(dir) = &spec.launch.working_dir {
+            command.current_dir(dir);
+        }
         for name in &spec.launch.removed_env {
             command.env_remove(name);
         }

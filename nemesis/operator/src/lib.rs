@@ -42,7 +42,7 @@ pub use operator::{
     Answer, DiskState, ExitReason, GroupView, KeyPaths, KeyState, Operator, RaftGroups, Releases,
 };
 pub use request::{CallRequest, Member, Roll, Save, planned};
-pub use rollout::{Expect, LostNode, Rollout};
+pub use rollout::{Expect, LostNode, Rollout, UnexplainedExit};
 pub use scenario::{SCENARIOS, Scenario};
 pub use stages::last_release_without;
 pub use steps::{

@@ -126,6 +126,11 @@ pub trait Operator: Send + Sync {
     /// Returns the keys that a node reports, or `None` if it does not respond or has no keys.
     async fn keys(&self, node: u16) -> Option<KeyState>;
 
+    /// Returns whether a node responds that it has no keys.
+    async fn has_no_keys(&self, _node: u16) -> bool {
+        false
+    }
+
     /// Parses a node's release and encryption flags from its spec.
     fn setup(&self, node: &NodeSpec) -> Result<Setup, String>;
 

@@ -27,10 +27,10 @@ pub(super) fn is_disk_failure_exit(exit_status: Ending) -> bool {
     }
 }
 
-/// Checks whether this exit status is consistent with SIGTERM followed, if necessary, by SIGKILL. Some stores exit
-/// cleanly on SIGTERM.
+/// Checks whether this exit status is consistent with SIGTERM followed, if necessary, by SIGKILL. Stores differ in
+/// their exit code after SIGTERM: NATS 2.10 exits with 1, and a JVM with 143.
 pub fn is_shutdown_exit(exit_status: Ending) -> bool {
-    matches!(exit_status, Ending::Signal(SIGTERM) | Ending::Code(0)) || is_killed(exit_status)
+    matches!(exit_status, Ending::Signal(SIGTERM) | Ending::Code(_)) || is_killed(exit_status)
 }
 
 /// Checks that a node is still down with this exit status, and has not been up since.

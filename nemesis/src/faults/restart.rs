@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use futures_util::future::join_all;
 use keyquake_cluster::{Ending, NodeStatus};
 
-use super::down::{ensure_all_serving, is_down, is_shutdown_exit};
+use super::down::{ensure_all_serving, is_down};
 use super::{GRACE, join};
 use crate::fault::{Context, Fault, ResolvedTarget};
 use crate::kind::{FaultKind, Isolation};
@@ -17,8 +17,6 @@ pub static RESTART: FaultKind = FaultKind {
     proves: "each node was up, exited after the signal, and stayed down; after healing, each serves requests again",
     isolates: Some(Isolation::Orderly),
     terminates_nodes: true,
-    // Stores differ in their exit code after SIGTERM: NATS 2.10 exits with 1, and a JVM with 143.
-    explains: |ending| is_shutdown_exit(ending) || matches!(ending, Ending::Code(_)),
     draw_target: |rng, order| match rng.below(4) {
         0 => Target::All,
         _ => rng.one_node(order),

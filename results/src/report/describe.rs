@@ -4,12 +4,19 @@ use std::collections::BTreeSet;
 
 use elle_rs::history::{Action, FaultStep, Kind, Op, Step, words};
 pub use keyquake_findings::shortened;
-use keyquake_judge::RootCause;
+use keyquake_judge::{Judgement, RootCause};
 pub use keyquake_record::grouped;
 use keyquake_record::{FaultInterval, fault_number};
 
 use crate::invariant_label;
 use crate::run_info::RunInfo;
+
+/// Returns the causes of a verdict by severity, each with its position in the verdict.
+pub fn worst_first(judgement: &Judgement) -> impl Iterator<Item = (usize, &RootCause)> {
+    let mut causes = Vec::from_iter(judgement.causes.iter().enumerate());
+    causes.sort_by_key(|(_, cause)| cause.name.as_ref().map(|name| name.severity));
+    causes.into_iter()
+}
 
 /// Describes an operation, including its result if it succeeded.
 pub fn action(op: &Op) -> String {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use keyquake_judge::{EncryptionStats, Judgement, RootCause, Verdict, WorkloadStats};
 
 use super::counted;
-use super::describe::{consequences, grouped, shortened, violations_of};
+use super::describe::{consequences, grouped, shortened, violations_of, worst_first};
 use super::status::{encryption_coverage, invariant_symbol, tally, unchecked};
 use crate::escape::visible;
 use crate::invariant_name;
@@ -16,7 +16,7 @@ use crate::run_info::RunInfo;
 const VIOLATIONS_SHOWN: usize = 3;
 
 /// The maximum number of characters in the explanation of a finding and of a single violation, respectively.
-const EXPLANATION: usize = 600;
+const EXPLANATION: usize = 320;
 const VIOLATION: usize = 240;
 
 /// A short text summary of a run. Its `Display` output ends with a newline.
@@ -29,7 +29,7 @@ pub struct Summary {
     pub outcomes: String,
     /// The faults, the seed and any seeded bugs, formatted.
     pub about: String,
-    /// The root causes. Each has a title line, followed by lines with details.
+    /// The root causes, worst first. Each has a title line, followed by lines with details.
     pub causes: Vec<Vec<String>>,
     pub invariants: Vec<InvariantLine>,
     /// The number of invariants with each status, formatted.
@@ -112,7 +112,7 @@ impl Summary {
             operations: counted(sum(|one| one.invoked), "operation"),
             outcomes,
             about: faults,
-            causes: judgement.causes.iter().map(cause).collect(),
+            causes: Vec::from_iter(worst_first(judgement).map(|(_, one)| cause(one))),
             invariants,
             tally: tally(judgement),
             unchecked: unchecked(judgement).map(|item| one_line(&item)).collect(),

@@ -20,7 +20,16 @@ pub const VERDICT_FORMAT: u32 = 1;
 /// The subdirectories that use most of the disk space. Together with `history.kqh` and its file of event details, they
 /// make up the run's *data*, which can be deleted to free space. All other files, such as the verdict and the report,
 /// are kept.
-pub const DATA: [&str; 5] = ["nodes", "evidence", "logs", "histories", "certificates"];
+pub const DATA: [&str; 6] = [
+    "nodes",
+    SCRATCH,
+    "evidence",
+    "logs",
+    "histories",
+    "certificates",
+];
+/// The subdirectory that holds the temporary and the working directory of each node.
+pub const SCRATCH: &str = "scratch";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RunDir {

@@ -19,7 +19,7 @@ use jiff::Timestamp;
 
 pub use certificates::StoredCertificate;
 pub use command::{repeat_command, shell_quote};
-pub use dir::{DATA, ListedRun, RunDir, VERDICT_FORMAT};
+pub use dir::{DATA, ListedRun, RunDir, SCRATCH, VERDICT_FORMAT};
 pub use disk_steps::{DISK_STEPS_FORMAT, DiskSteps, RecordedStep};
 pub use error::StoreError;
 pub use files::{cache_digest, digest, digest_file, write_atomically};

@@ -45,6 +45,26 @@ impl Programs {
         Some(features?.contains(&feature))
     }
 
+    /// Returns whether a binary, or the binary of an image, contains a text. A script never does.
+    #[doc(hidden)]
+    pub fn has_text(source: &ImageSource, text: &str) -> bool {
+        let search = |content: &[u8]| {
+            let is_binary = content.starts_with(b"\x7fELF");
+            is_binary.then(|| memchr::memmem::find(content, text.as_bytes()).is_some())
+        };
+        let found = match source {
+            ImageSource::Program(path) => std::fs::read(path).ok().and_then(|all| search(&all)),
+            ImageSource::Named(name) => Engine::with(async |engine| {
+                ImageContent::of(engine, name)
+                    .await?
+                    .inspect_programs(search)
+                    .await
+            })
+            .unwrap_or_default(),
+        };
+        found == Some(true)
+    }
+
     /// Fails if this host cannot run one of the binaries.
     #[doc(hidden)]
     pub fn check(&self, system: SystemName, runtime: RuntimeName) -> Result<(), SystemError> {

@@ -4,6 +4,7 @@
 //! [`collect`] copies the nodes' files after every fault, when a node goes down, on a finding, and at the end of the
 //! run. A node is paused during the copy, so the files are exactly what a kill at that time would leave behind.
 //! A store with its own encryption format has no sidecars, so [`key_versions`] and [`listings`] observe its keys.
+//! [`removed_files`] keeps the files that come and go between two copies.
 //!
 //! The amount of evidence is limited. If evidence is dropped because of a limit, the loss is recorded, and invariants
 //! that need evidence from the entire run become inconclusive.
@@ -12,6 +13,7 @@ mod collect;
 mod copy;
 mod key_versions;
 mod listings;
+mod removed_files;
 mod requests;
 mod watch;
 
@@ -24,17 +26,18 @@ use keyquake_audit::{EVIDENCE_FORMAT, EvidenceIndex};
 use keyquake_cluster::{Cluster, NodeSpec};
 use keyquake_nemesis::ActiveFaults;
 use keyquake_operator::Operator;
-use keyquake_record::StoreKeys;
-use keyquake_results::RunDir;
+use keyquake_record::{REMOVED_FILES, StoreKeys};
+use keyquake_results::{RunDir, SCRATCH};
 use keyquake_systems::KeyInspector;
 use keyquake_workloads::Recorder;
 use tokio::sync::mpsc;
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, spawn_blocking};
 
 pub use self::listings::list_envelopes;
 pub use self::requests::Requests;
 
 use self::collect::Collector;
+use self::removed_files::{RemovedFiles, WatchedDir};
 use super::environment::Environment;
 use crate::observer::Observer;
 
@@ -132,6 +135,7 @@ pub struct Evidence {
     watcher: JoinHandle<()>,
     version_watcher: Option<JoinHandle<()>>,
     collector: JoinHandle<()>,
+    removed_files: RemovedFiles,
 }
 
 impl Evidence {
@@ -170,6 +174,8 @@ impl Evidence {
             .clone()
             .filter(|keys| keys.has_active_key());
         Ok(Evidence {
+            removed_files: watch_removed_files(environment, &shared)
+                .context("failed to watch the nodes' directories; raise the sysctl fs.inotify.max_user_instances")?,
             version_watcher: polled.map(|inspector| {
                 tokio::spawn(key_versions::watch(
                     shared.clone(),
@@ -196,6 +202,7 @@ impl Evidence {
         }
         self.requests.end();
         let _ = self.collector.await;
+        let _ = spawn_blocking(|| self.removed_files.finish()).await;
     }
 
     /// Collects evidence one last time and writes the evidence index. `known` is the evidence that the caller gathered
@@ -226,6 +233,7 @@ impl Evidence {
         }
         let mut index = self.shared.index().clone();
         index.complete = true;
+        index.removed_files = Some(spawn_blocking(|| self.removed_files.finish()).await?);
         (index.settled, index.leaders) = (known.settled, known.leaders);
         index.machine = known.machine;
         index.probes = known.probes;
@@ -235,6 +243,28 @@ impl Evidence {
         self.shared.folder.write_evidence(&index)?;
         Ok(())
     }
+}
+
+fn watch_removed_files(
+    environment: &Environment,
+    shared: &Shared,
+) -> std::io::Result<RemovedFiles> {
+    let dirs = shared.specs.iter().flat_map(|spec| {
+        let data = environment
+            .watchable_data_dir(spec)
+            .map(|path| (path, false));
+        let scratch = (shared.run.join(SCRATCH).join(&spec.id), true);
+        data.into_iter()
+            .chain([scratch])
+            .map(|(path, is_scratch)| WatchedDir {
+                node: spec.index,
+                path,
+                copies: shared.run.join(REMOVED_FILES).join(&spec.id),
+                is_scratch,
+            })
+    });
+    let cluster = shared.cluster.clone();
+    RemovedFiles::watch(dirs.collect(), move |node| cluster.liveness(node).pid())
 }
 
 fn create_evidence_dir(run: &Path) -> anyhow::Result<()> {

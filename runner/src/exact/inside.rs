@@ -49,6 +49,7 @@ fn make_run() -> anyhow::Result<()> {
 fn record(guest: &mut GuestJob) -> anyhow::Result<RunDir> {
     let job: ExactJob = serde_json::from_slice(guest.order())?;
     let plan = Plan::parse(&job.plan)?;
+    keyquake_systems::trust::assume(plan.cluster.system);
     let mut options = RunOptions::new(RESULTS);
     for (number, binary) in job.programs.iter().enumerate() {
         // Hashing a binary takes seconds under emulation, so reuse the digest from the host.

@@ -158,6 +158,7 @@ impl<'a> GateInput<'a> {
             inconclusive: rules.inconclusive.clone(),
             baseline: self.baseline.clone(),
             previous: identities.previous.parts.clone(),
+            name: None,
             block_pre_existing: rules.block_pre_existing,
             suite: built_in
                 .map(|one| one.name.clone())

@@ -32,7 +32,16 @@ pub fn store(args: StoreArgs) -> Result<Done, Failure> {
     match args.command {
         StoreCommand::New(args) => new(&args),
         StoreCommand::Check(args) => check(&args),
+        StoreCommand::Trust { digest } => trust(&digest),
     }
+}
+
+fn trust(digest: &str) -> Result<Done, Failure> {
+    let entry = keyquake_systems::trust::add(digest)
+        .with_context(|| format!("failed to trust {digest:?}"))
+        .map_err(input)?;
+    println!("trusted; to undo that, remove {}", entry.display());
+    Ok(Done::Fine)
 }
 
 /// Writes the commented store file, and an example adapter in the same directory unless one exists.

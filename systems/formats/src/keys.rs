@@ -116,6 +116,15 @@ impl Kek {
     /// Loads a key file with the same rules as the store: it must be a regular file of exactly 32 raw bytes that only
     /// its owner can access.
     pub fn load(path: &Path) -> Result<Kek, KeyError> {
+        Kek::load_unless(path, 0o077)
+    }
+
+    /// Loads a key file with any permissions, because copies and archives of a run don't preserve them.
+    pub fn load_stored(path: &Path) -> Result<Kek, KeyError> {
+        Kek::load_unless(path, 0)
+    }
+
+    fn load_unless(path: &Path, forbidden_mode: u32) -> Result<Kek, KeyError> {
         let owned = || path.to_owned();
         let unreadable = |source| KeyError::Read {
             path: path.to_owned(),
@@ -129,7 +138,7 @@ impl Kek {
         let mut file = File::open(path).map_err(unreadable)?;
         let about = file.metadata().map_err(unreadable)?;
         let mode = about.permissions().mode() & 0o7777;
-        if mode & 0o077 != 0 {
+        if mode & forbidden_mode != 0 {
             return Err(KeyError::Accessible {
                 path: owned(),
                 mode,

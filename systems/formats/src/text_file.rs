@@ -1,8 +1,11 @@
 //! Reads and appends to users' text files. Supports UTF-16 as well as UTF-8, because some editors and shells write it.
 
-use std::fs::{File, OpenOptions};
+use std::fs::{self, File, Permissions};
 use std::io::{self, ErrorKind, Read, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
+
+use tempfile::NamedTempFile;
 
 /// The size limit of a configuration file. Parsing TOML can take 25 times as much memory as the text.
 const BYTES_MAX: usize = 8 << 20;
@@ -39,21 +42,28 @@ pub fn read(path: &Path) -> io::Result<String> {
     })
 }
 
-/// Appends text in the file's own encoding. A missing file is created in UTF-8.
+/// Appends text in the file's own encoding. A missing file is created in UTF-8. After an error, the file is unchanged.
 pub fn append(path: &Path, text: &str) -> io::Result<()> {
-    let mut file = OpenOptions::new()
-        .read(true)
-        .append(true)
-        .create(true)
-        .open(path)?;
-    let mut mark = Vec::new();
-    (&file).take(2).read_to_end(&mut mark)?;
-    let bytes: Vec<u8> = match mark[..] {
-        [0xff, 0xfe] => text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
-        [0xfe, 0xff] => text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
-        _ => text.into(),
+    // Replace the target of a link, rather than the link.
+    let path = &path.canonicalize().unwrap_or_else(|_| path.to_owned());
+    let (mut bytes, permissions) = match fs::read(path) {
+        Ok(bytes) => (bytes, fs::metadata(path)?.permissions()),
+        Err(error) if error.kind() == ErrorKind::NotFound => {
+            (Vec::new(), Permissions::from_mode(0o644))
+        }
+        Err(error) => return Err(error),
     };
-    file.write_all(&bytes)
+    match bytes[..] {
+        [0xff, 0xfe, ..] => bytes.extend(text.encode_utf16().flat_map(u16::to_le_bytes)),
+        [0xfe, 0xff, ..] => bytes.extend(text.encode_utf16().flat_map(u16::to_be_bytes)),
+        _ => bytes.extend(text.bytes()),
+    }
+    let mut file = NamedTempFile::new_in(std::path::absolute(path)?.with_file_name(""))?;
+    file.write_all(&bytes)?;
+    file.as_file().set_permissions(permissions)?;
+    file.as_file().sync_all()?;
+    file.persist(path)?;
+    Ok(())
 }
 
 /// Truncates long source lines in a parser error, which quotes the offending line in full.
@@ -69,8 +79,6 @@ pub fn with_short_lines(error: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
-
     use super::*;
 
     #[test]

@@ -6,7 +6,7 @@ use keyquake_cluster::{NodeAddresses, node_name};
 use keyquake_operator::CATALOGUE;
 use reqwest::header::{HeaderName, HeaderValue};
 
-use super::file::{Can, FORMAT, LeaderQuery, Lookup, Members, NodeQuery, StoreFile, Task};
+use super::file::{Can, FORMAT, LeaderQuery, Lookup, Members, NodeQuery, Speaks, StoreFile, Task};
 use super::launch::launch;
 use super::names::{BUILT_IN_NAMES, COPY, NodeText, names};
 use super::text::{Names, fill};
@@ -219,18 +219,20 @@ fn check_clients(file: &StoreFile) -> Result<(), String> {
     }
     match (&clients.speaks, &clients.command) {
         (Some(_), None) if clients.can.is_empty() => Ok(()),
-        (Some(_), None) => Err(
-            "`can` in [clients] only applies to adapters; remove it, because built-in clients have fixed \
-             capabilities".to_owned(),
+        (Some(speaks), None) if *speaks != Speaks::Redis => Err(
+            "`can` in [clients] only applies to adapters and to `speaks = \"redis\"`; remove it".to_owned(),
         ),
         (None, Some(argv)) if argv.is_empty() => {
             Err("`command` in [clients] is empty; set it to the adapter's command, for example [\"python3\", \
                  \"adapter.py\"]".to_owned())
         }
-        (None, Some(_)) if ![Can::Read, Can::Write].iter().all(|one| clients.can.contains(one)) => {
+        (Some(_), None) | (None, Some(_)) if ![Can::Read, Can::Write].iter().all(|one| clients.can.contains(one)) => {
             Err("`can` in [clients] needs at least \"read\" and \"write\"".to_owned())
         }
-        (None, Some(_)) => Ok(()),
+        (None, Some(_)) if [Can::Swap, Can::Objects, Can::Streams].iter().any(|one| clients.can.contains(one)) => {
+            Err("`can` in [clients] may only list \"read\", \"write\", \"cas\" and \"txn\" for an adapter".to_owned())
+        }
+        (Some(_), None) | (None, Some(_)) => Ok(()),
         _ => Err(
             "[clients] needs either `speaks`, for built-in clients, or `command`, for an adapter".to_owned(),
         ),

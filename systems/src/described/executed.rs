@@ -27,13 +27,16 @@ pub(super) fn lines(file: &StoreFile) -> Vec<String> {
         .encryption
         .as_ref()
         .map_or(&[][..], |encryption| &encryption.secrets);
-    // Unlike the other fields, a path may not be representable in JSON.
-    let description = json!(StoreFile {
+    collect(&description(file), &[], secrets, &mut lines);
+    lines
+}
+
+/// Returns a store file without its directory, which may not be representable in JSON.
+pub(super) fn description(file: &StoreFile) -> Value {
+    json!(StoreFile {
         folder: None,
         ..file.clone()
-    });
-    collect(&description, &[], secrets, &mut lines);
-    lines
+    })
 }
 
 fn collect(value: &Value, path: &[&str], secrets: &[String], lines: &mut Vec<String>) {

@@ -39,6 +39,7 @@ pub(super) fn of(file: &StoreFile, steps: SupportedSteps) -> StoreFacts {
         has_raft_groups: false,
         takes_snapshots: file.snapshot_every.is_some(),
         raft_log: file.raft_log.clone().unwrap_or_default(),
+        older_variables: file.start.older_env.clone(),
         has_encryption: file.encryption.is_some(),
         always_encrypts: file.encryption.is_some() && file.key_template().is_none(),
         lists_envelopes: file.envelopes().is_some(),
@@ -56,16 +57,21 @@ pub(super) fn of(file: &StoreFile, steps: SupportedSteps) -> StoreFacts {
 
 fn capabilities(file: &StoreFile, protocol: Protocol) -> Capabilities {
     let Clients { speaks, can, .. } = &file.clients;
+    let has_all = can.is_empty();
     let can = |one| can.contains(&one);
     let all = match speaks {
-        Some(Speaks::Redis) => resp::CAPABILITIES,
+        Some(Speaks::Redis) if has_all => resp::CAPABILITIES,
         Some(Speaks::Nats) => nats::CAPABILITIES,
         Some(Speaks::Etcd) => etcd::CAPABILITIES,
         Some(Speaks::Vault) => vault::CAPABILITIES,
         Some(speaks) if let Some(service) = speaks.service() => service.capabilities(),
         _ => Capabilities {
             registers: true,
+            swap: can(Can::Swap),
             compare_and_set: can(Can::Cas),
+            objects: can(Can::Objects),
+            multi_key: can(Can::Objects),
+            streams: can(Can::Streams),
             lists: can(Can::Txn),
             transactions: can(Can::Txn),
             mixed_transactions: can(Can::Txn),

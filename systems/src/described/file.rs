@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::snapshots::SnapshotSettings;
 use crate::aws::Service;
 use crate::duration_text;
+use crate::older_variable::OlderVariable;
 use crate::raft_log::RaftLog;
 use crate::system::START_TIMEOUT;
 
@@ -183,6 +184,9 @@ pub struct Start {
     pub beside: Vec<Vec<String>>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub env: BTreeMap<String, String>,
+    /// The names that older releases have for some variables.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub older_env: BTreeMap<String, OlderVariable>,
     /// The minimum time that a node stays down after it exits, like a supervisor's restart delay.
     #[serde(
         default,
@@ -316,7 +320,7 @@ pub struct Clients {
     pub speaks: Option<Speaks>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub command: Option<Vec<String>>,
-    /// The operations that the adapter supports.
+    /// The operations that the adapter supports, or those of a store that has only part of the Redis protocol.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub can: Vec<Can>,
     /// The port that clients use. Defaults to the first port.
@@ -355,6 +359,11 @@ pub enum Can {
     Cas,
     /// Transactions that append to lists and read them.
     Txn,
+    /// The remaining operations exist only in the Redis protocol.
+    Swap,
+    /// Counters, sets, hashes, sorted sets, expiry and commands with several keys.
+    Objects,
+    Streams,
 }
 
 /// The store's guarantees, including what it deliberately does not guarantee.

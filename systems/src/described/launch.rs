@@ -58,6 +58,7 @@ pub(super) fn launch(
         // Validation of the store file guarantees that the command is not empty.
         program: PathBuf::from(command.remove(0)),
         args: command,
+        working_dir: None,
         restarts_after: file.start.restarts_after,
     })
 }

@@ -52,6 +52,7 @@ use crate::key_inspector::KeyInspector;
 use crate::system::{NODES, QUERY_TIMEOUT, System, SystemError, SystemOptions, absolute};
 use crate::{StoreFacts, addresses, aws, errors, etcd, nats, resp, vault};
 
+pub use names::FILES as STORE_FILES;
 pub(crate) use store::named;
 pub use store::{Store, in_directory};
 

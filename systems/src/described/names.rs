@@ -1,7 +1,6 @@
 //! The placeholders that a store file can use, and their values for a node.
 
 use std::path::PathBuf;
-use std::sync::LazyLock;
 
 use keyquake_cluster::{NodeAddresses, NodeSpec};
 use sha2::{Digest, Sha256};
@@ -11,13 +10,10 @@ use super::text::{Names, fill};
 
 /// The placeholder for the directory that the `envelopes` command reads.
 pub(super) const COPY: &str = "copy";
+use crate::own_binary::own_binary;
 
 /// The subdirectory of a run that contains the files written for the nodes.
-pub(super) const FILES: &str = "files";
-
-/// The path of this binary. It is read once, because the kernel reports another path if the file is replaced.
-static OWN_BINARY: LazyLock<PathBuf> =
-    LazyLock::new(|| std::env::current_exe().unwrap_or_else(|_| "keyquake".into()));
+pub const FILES: &str = "files";
 
 /// The placeholders that a store file cannot redefine.
 pub(super) const BUILT_IN_NAMES: &[&str] = &[
@@ -128,7 +124,7 @@ pub(super) fn names(
         names.insert(name.to_owned(), path.display().to_string());
     }
     // Released store files may already use these two names for their own placeholders.
-    for (name, path) in [("shared", &node.shared_dir()), ("keyquake", &*OWN_BINARY)] {
+    for (name, path) in [("shared", &*node.shared_dir()), ("keyquake", own_binary())] {
         names
             .entry(name.to_owned())
             .or_insert_with(|| path.display().to_string());

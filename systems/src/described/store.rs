@@ -7,6 +7,7 @@ use std::sync::{LazyLock, Mutex, PoisonError};
 
 use keyquake_cluster::find_on_path;
 use keyquake_formats::text_file;
+use sha2::{Digest, Sha256};
 
 use super::check::{check, has_query_commands};
 use super::executed;
@@ -192,6 +193,15 @@ impl Store {
             .iter()
             .any(|store| executed::lines(store.0) == lines);
         (!is_known).then_some(lines)
+    }
+
+    /// Returns the SHA-256 digest of the description, as a plan embeds it.
+    pub(crate) fn digest(self) -> String {
+        // Unlike JSON, this format can represent every path.
+        let digest = Sha256::digest(
+            format!("{:?}", self.0.folder) + &executed::description(self.0).to_string(),
+        );
+        digest.iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
     pub fn is_built_in(self) -> bool {

@@ -63,10 +63,7 @@ pub(super) fn program(
         && binaries.other.is_none()
         && binaries.named(release).is_none()
     {
-        return std::env::current_exe().map_err(|source| SystemError::Io {
-            what: "find the keyquake binary, which contains the reference store".to_owned(),
-            source,
-        });
+        return Ok(crate::own_binary::own_binary().to_owned());
     }
     binaries.of(name.as_str(), release)
 }

@@ -35,6 +35,7 @@ pub(super) fn of(name: SystemName) -> StoreFacts {
         has_raft_groups: true,
         takes_snapshots: true,
         raft_log: RaftLog::of_elastickv("wal/*.wal"),
+        older_variables: BTreeMap::new(),
         has_encryption: true,
         always_encrypts: false,
         lists_envelopes: false,

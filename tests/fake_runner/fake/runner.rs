@@ -142,12 +142,11 @@ impl RunBackend for FakeRunner {
     }
 }
 
-/// A fake binary is a text file whose first line names its recording.
+/// A fake binary is a text file with a line that names its recording.
 fn recording_of_binary(options: &RunOptions) -> Option<String> {
     let text = fs::read_to_string(options.programs.files(false).other?).ok()?;
     text.lines()
-        .next()?
-        .strip_prefix("recording ")
+        .find_map(|line| line.strip_prefix("recording "))
         .map(str::to_owned)
 }
 

@@ -54,6 +54,7 @@ impl Scene {
         command
             .args(args)
             .env("KEYQUAKE_RESULTS", self.dir.path().join("runs"))
+            .env("XDG_STATE_HOME", self.dir.path().join(".state"))
             .current_dir(self.dir.path());
         command
     }

@@ -242,7 +242,7 @@ fn lost_write(one: &FindingOccurrence, scope: &OccurrenceScope) -> Option<Probab
     if Anomaly::is_among(&one.anomaly, &CONFLICTS)
         || TRANSACTION_CONFLICTS.contains(&one.anomaly.as_str())
     {
-        return Some(ProbableCause::Conflicts);
+        return (!scope.is_sequential).then_some(ProbableCause::Conflicts);
     }
     (one.anomaly == Anomaly::LostWrite).then_some(ProbableCause::DroppedWrites(scope.protocol))
 }

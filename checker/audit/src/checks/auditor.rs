@@ -14,8 +14,8 @@ use super::versions::Versions;
 use super::{AuditState, INVARIANTS, InvariantChecker, conclude};
 use crate::disk::sparse::SparseFile;
 use crate::disk::{self, Data, DiskContents};
-use crate::evidence::{NodeCopy, RunEvidence};
-use crate::inspect::{DiskSnapshot, Node, Occurrence, Reader};
+use crate::evidence::{NodeCopy, OtherFiles, RunEvidence};
+use crate::inspect::{DiskSnapshot, Needle, Node, Occurrence, Reader};
 use crate::keyring::Keyring;
 use crate::report::Audit;
 use crate::subject::NodePaths;
@@ -106,6 +106,9 @@ impl<'a> Auditor<'a> {
                     self.scan(&node, place, &path);
                 }
             }
+        }
+        for files in known.evidence().iter().flat_map(|one| &one.other_files) {
+            self.other_files(files);
         }
         self.reader.tally.settle_unplaced();
         let Auditor {
@@ -201,6 +204,27 @@ impl<'a> Auditor<'a> {
                     self.scan(&node, place, &path);
                 }
             }
+        }
+    }
+
+    fn other_files(&mut self, files: &OtherFiles) {
+        let known = self.reader.known;
+        let mut nodes = known.subject.nodes.iter();
+        let position = nodes.position(|node| Some(&node.name) == files.node.as_ref());
+        let node = known.final_node(position.unwrap_or(0));
+        let paths = if files.path.is_dir() {
+            self.reader.files_in(&node, &files.path, None)
+        } else {
+            vec![(Place::Other, files.path.clone())]
+        };
+        for (place, path) in paths {
+            let mut occurrences = self.reader.scan(&node, place, &path);
+            occurrences
+                .retain(|one| !(files.may_hold_keys && matches!(one.needle, Needle::Key(_))));
+            for one in &mut occurrences {
+                one.location.node.clone_from(&files.node);
+            }
+            self.occur(&occurrences);
         }
     }
 

@@ -1,10 +1,11 @@
 //! Checks ENC-PLAIN: no value is stored in plaintext if it was written after storage encryption was enabled.
 
 use keyquake_invariants::{Anomaly, Invariant};
-use keyquake_record::{Place, counted};
+use keyquake_record::{Place, Skip, counted};
 
 use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
 use crate::canaries::ClearAllowed;
+use crate::evidence::RunEvidence;
 use crate::inspect::{Content, DiskSnapshot, Need, Needle, Occurrence, Source, shown};
 use crate::violation::{Violations, violation};
 
@@ -90,9 +91,26 @@ impl InvariantChecker for Plain {
             {
                 *reason += &format!("; did not search for {}", unsearched.join(" or "));
             }
-            basis.except(unsearched.to_vec())
+            let evidence = all.known.evidence();
+            basis
+                .except(unsearched.to_vec())
+                .except(evidence.map_or(Vec::new(), unscanned))
         })
     }
+}
+
+/// Describes what the scan could not see.
+fn unscanned(evidence: &RunEvidence) -> Vec<String> {
+    let mut skips = evidence.index.removed_files.clone().unwrap_or_default();
+    let tampered = evidence.index.copies().count() - evidence.copies().count();
+    skips.add(Skip::TamperedCopy, tampered as u64);
+    let unseen = match evidence.index.removed_files {
+        Some(_) => {
+            "data that was overwritten between two disk copies, and files outside the directories that a node is given"
+        }
+        None => "temporary files, and data that was overwritten or removed between two disk copies",
+    };
+    skips.describe().chain([unseen.to_owned()]).collect()
 }
 
 /// Describes the scan. `rows` is the number of rows that had to be encrypted, and `early_rows` counts the others.

@@ -61,7 +61,7 @@ impl Missing {
             }
         }
         let load = |path| {
-            let kek = Kek::load(path)?;
+            let kek = Kek::load_stored(path)?;
             match &subject.kms_record {
                 Some(record) => kek.with_kms_record(record),
                 None => Ok(kek),

@@ -93,7 +93,7 @@ impl<'a> StreamScan<'a> {
             // Each flushed block of a DEFLATE stream looks like a start, so not skipping them would take quadratic time.
             *done = offset
                 + match format {
-                    Format::Zstd | Format::Lz4 | Format::S2 => 0,
+                    Format::Zstd | Format::Lz4 | Format::S2 | Format::Xz | Format::Bzip2 => 0,
                     _ if is_complete => read,
                     _ => read.saturating_sub(OVERRUN_BYTES),
                 };

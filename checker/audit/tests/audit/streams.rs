@@ -3,7 +3,7 @@
 use std::io::{Read, Write};
 
 use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE};
 use flate2::Compression;
 use flate2::read::{DeflateEncoder, GzEncoder, ZlibEncoder};
 use keyquake_audit::{Canary, Verdict};
@@ -12,6 +12,10 @@ use crate::unknown_format::{audited, sealed};
 
 /// `content()`, compressed by `s2.NewWriter` of klauspost/compress with `WriterBestCompression`.
 const S2: &[u8] = include_bytes!("../fixtures/content.s2");
+/// `content()`, compressed from standard input by `xz`, `bzip2` and `zstd --long=28`.
+const XZ: &[u8] = include_bytes!("../fixtures/content.xz");
+const BZIP2: &[u8] = include_bytes!("../fixtures/content.bz2");
+const LONG_ZSTD: &[u8] = include_bytes!("../fixtures/content.zst");
 
 /// Returns a value after its own halves, so that even a compressor without entropy coding breaks up the canary.
 fn content() -> Vec<u8> {
@@ -58,14 +62,37 @@ fn leak_offset(before: usize, stream: &[u8]) -> Option<u64> {
 #[test]
 fn finds_a_stream_of_every_format_at_any_offset() {
     let canary = Canary::of_seed(3).canary(1, 17);
-    for (name, stream) in streams(&content()).into_iter().chain([("s2", S2.to_vec())]) {
+    let stored = [
+        ("s2", S2),
+        ("xz", XZ),
+        ("bzip2", BZIP2),
+        ("long zstd", LONG_ZSTD),
+    ];
+    let stored = stored.map(|(name, stream)| (name, stream.to_vec()));
+    for (name, stream) in streams(&content()).into_iter().chain(stored) {
         assert_eq!(memchr::memmem::find(&stream, &canary), None, "{name}");
         for before in [0, 1_001, (256 << 10) - 1] {
             assert_eq!(leak_offset(before, &stream), Some(before as u64), "{name}");
         }
         if name != "deflate" {
-            let json = format!("\"{}\"", STANDARD.encode(&stream));
-            assert_eq!(leak_offset(99, json.as_bytes()), Some(100), "{name}");
+            let text = STANDARD.encode(&stream);
+            let lines = Vec::from_iter(
+                text.as_bytes()
+                    .chunks(76)
+                    .map(|line| str::from_utf8(line).unwrap()),
+            );
+            for text in [
+                lines.join("\n"),
+                lines.join("\\r\\n"),
+                URL_SAFE.encode(&stream),
+                text.clone(),
+            ] {
+                assert_eq!(
+                    leak_offset(99, format!("\"{text}\"").as_bytes()),
+                    Some(100),
+                    "{name}"
+                );
+            }
         }
     }
 }

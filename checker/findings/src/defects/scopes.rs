@@ -1,6 +1,8 @@
 //! Derives the [`OccurrenceScope`] of a defect.
 
+use elle_rs::history::Kind as OperationOutcome;
 use keyquake_invariants::{Anomaly, ObjectModel};
+use keyquake_judge::Violation;
 use keyquake_record::FindingFacts;
 
 use super::clients::{Symptom, object_model};
@@ -56,6 +58,21 @@ pub fn scope(group: &Group<'_>, context: &FindingContext) -> OccurrenceScope {
         may_be_lost_update: first.anomaly == Anomaly::StaleRead
             && !context.leaders.is_empty()
             && all().all(|one| one.circumstances().is_none()),
+        is_sequential: all().all(|one| is_sequential(one, context)),
         is_after_power_loss: kind == Kind::PowerLoss,
     }
+}
+
+/// Returns whether a violation involves several writes, and each completed long before the next one started.
+fn is_sequential(violation: &Violation, context: &FindingContext) -> bool {
+    const APART_NS: u64 = 1_000_000_000;
+    let mut writes = Vec::from_iter(context.operations(violation).filter(|one| one.changes));
+    writes.sort_by_key(|one| one.invoked_ns);
+    // The writes of a lost append are the lost ones, and not those that they conflicted with.
+    violation.anomaly != Anomaly::LostAppend
+        && writes.len() > 1
+        && (writes.windows(2)).all(|pair| {
+            pair[0].outcome == OperationOutcome::Ok
+                && pair[0].last_ns().saturating_add(APART_NS) < pair[1].invoked_ns
+        })
 }

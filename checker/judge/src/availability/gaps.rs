@@ -103,6 +103,8 @@ pub(crate) struct Service {
     pub(super) rejections: Vec<Violation>,
     /// A message for each sequential workload whose writes were still failing when it ended.
     pub(super) unrecovered: Vec<String>,
+    /// The number of requests that were skipped, because the store lacks their command.
+    pub(super) unsupported: u64,
 }
 
 /// An invocation or a completion from any history.
@@ -167,6 +169,10 @@ impl<'a> GapFinder<'a> {
         if event.error.and_then(class) == Some(COMPACTED_CLASS) {
             return;
         }
+        if self.required.is_optional(event.error) {
+            self.found.unsupported += 1;
+            return;
+        }
         let period = self.required.at(event.time_ns);
         let (counts, is_ok) = (
             period.counts_requests_to(event.node),
@@ -218,6 +224,7 @@ impl<'a> GapFinder<'a> {
         }
         service.gaps.append(&mut self.found.gaps);
         service.requests += self.found.requests;
+        service.unsupported += self.found.unsupported;
         service.has_succeeded |= self.found.has_succeeded;
     }
 }

@@ -42,6 +42,7 @@ pub(crate) fn requirements(
         periods: periods(run, leaders, voters, expectations),
         starved: run.observed.starved[..].into(),
         bound_ns: expectations.promises.recovery_bound_ns,
+        has_optional_commands: !expectations.promises.has_rollout,
         of_others: None,
     };
     let has_other_leaders = expectations.promises.register_stream.is_some();

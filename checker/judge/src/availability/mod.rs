@@ -27,7 +27,7 @@ use std::collections::BTreeMap;
 
 use elle_rs::history::{Action, Event, Phase, Step};
 use keyquake_invariants::Invariant;
-use keyquake_record::{InvariantVerdict, Verdict, changes, counted};
+use keyquake_record::{InvariantVerdict, Skip, Skips, Verdict, changes, counted};
 
 pub use self::backoff::ReconnectBackoff;
 pub use self::ending::RecoveryStarts;
@@ -223,11 +223,12 @@ impl Checker for Availability<'_> {
             });
             valid(ID, format!("{longest}, limit {bound}"))
         };
-        Some(InvariantVerdict {
+        let verdict = InvariantVerdict {
             exercised: Some(service.requests),
             unchecked: unchecked::of(run, required, &service.gaps, has_others, expectations),
             ..verdict
-        })
+        };
+        Some(verdict.skipping(&Skips::of(Skip::UnsupportedCommand, service.unsupported)))
     }
 }
 

@@ -115,7 +115,7 @@ impl<'a> Rejections<'a> {
             {
                 self.rejected.entry(writes).or_default().push(first);
             }
-        } else if is_due {
+        } else if is_due && !self.required.is_optional(event.error) {
             let error = event.error.unwrap_or_default().to_owned();
             let failure = Failure { op, time_ns, error };
             streak.add(&failure);

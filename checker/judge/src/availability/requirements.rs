@@ -3,6 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use keyquake_record::UNSUPPORTED_CLASS;
+
+use super::errors::class;
 use super::times::Times;
 
 /// Nodes, each with the time at which its recovery bound starts. This is the last disruption of the leader, the
@@ -15,6 +18,8 @@ pub(crate) struct Requirements {
     /// The times at which the store's processes were starved of CPU.
     pub starved: Times,
     pub bound_ns: u64,
+    /// Whether the store may lack commands of its protocol. keyquake knows which ones elastickv has.
+    pub has_optional_commands: bool,
     /// The requirements of the other workloads, if the recorded leaders are only those of the registers.
     pub(super) of_others: Option<Box<Requirements>>,
 }
@@ -87,6 +92,11 @@ impl Period {
 }
 
 impl Requirements {
+    /// Returns whether an error only says that the store lacks a command that it need not have.
+    pub fn is_optional(&self, error: Option<&str>) -> bool {
+        self.has_optional_commands && error.and_then(class) == Some(UNSUPPORTED_CLASS)
+    }
+
     /// Returns the requirements that apply to requests on registers, or to all other requests.
     pub(super) fn of(&self, is_register: bool) -> &Requirements {
         match &self.of_others {

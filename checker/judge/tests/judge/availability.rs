@@ -496,3 +496,31 @@ fn other_protocols_do_not_hide_an_outage() {
     }
     assert_violated(&history.check(), "AVAIL", &["unavailable"]);
 }
+
+#[test]
+fn a_command_that_the_store_lacks_is_counted_but_no_outage() {
+    let mut history = with_fault();
+    for value in 20..30 {
+        history
+            .on_node(0, write(1, value), Some("unsupported: ERR unknown command"))
+            .wait(20);
+    }
+    history.ok(read(1, Some(10)));
+    assert_violated(&history.check(), "AVAIL", &["unavailable"]);
+    let promises = Promises {
+        has_rollout: false,
+        ..small_promises()
+    };
+    let result = history.check_with(&Expectations {
+        promises,
+        ..small_expectations()
+    });
+    assert_valid(&result, "AVAIL");
+    let unchecked = &on(&result, "AVAIL").unchecked;
+    assert!(
+        unchecked
+            .iter()
+            .any(|item| item.starts_with("10 requests (the store lacks")),
+        "{unchecked:?}"
+    );
+}

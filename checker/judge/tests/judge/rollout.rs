@@ -33,7 +33,11 @@ fn holds_when_every_outcome_is_allowed() {
     let reason = &on(&result, GATE).reason;
     assert_eq!(
         reason,
-        "4 outcomes as expected: 2 refused proposer-not-configured, 1 unchanged, 1 serves"
+        "3 outcomes as expected: 2 refused proposer-not-configured, 1 unchanged"
+    );
+    assert_eq!(
+        on(&result, GATE).unchecked,
+        ["1 step outcome (the rollout rules allow any outcome)"]
     );
 }
 
@@ -152,4 +156,24 @@ fn the_expectation_is_a_sentence() {
     let violation = &on(&result, GATE).findings[0];
     let sentence = "it should be accepted (the table says so), but the outcome was `halts`";
     assert!(violation.explanation.contains(sentence), "{violation}");
+}
+
+#[test]
+fn a_rejection_for_a_member_that_has_halted_is_counted_but_no_violation() {
+    let check = |has_halted: bool| {
+        let mut history = History::new();
+        if has_halted {
+            history.exit(1, "halted: cannot apply");
+        }
+        history
+            .outcome("ROL-CAPABLE", &["accepted"], "refused member-unreachable")
+            .check()
+    };
+    assert_eq!(on(&check(false), "ROL-CAPABLE").findings.len(), 1);
+    let result = check(true);
+    assert!(on(&result, "ROL-CAPABLE").findings.is_empty());
+    assert_eq!(
+        on(&result, "ROL-CAPABLE").unchecked,
+        ["1 rejected step (a member had failed)"]
+    );
 }

@@ -2,6 +2,7 @@
 
 use elle_rs::history::Phase;
 use keyquake_judge::{Expectations, KeyGroups, Verdict, check_objects};
+use keyquake_record::{NodeStart, Observations};
 use serde_json::json;
 
 use crate::build::{
@@ -169,4 +170,29 @@ fn an_encrypted_store_must_return_its_data_through_every_serving_node() {
     ] {
         assert_eq!(on(&result, "DUR").verdict, Verdict::Valid);
     }
+}
+
+#[test]
+fn data_is_unreadable_if_the_last_start_of_every_node_fails() {
+    let mut history = History::new();
+    history
+        .ok(write(1, 10))
+        .exit(0, "exited with code 1: no keyring")
+        .phase(Phase::Final);
+    history.on_node(0, read(1, None), REFUSED).phase(Phase::End);
+    let check = |ready: [bool; 2]| {
+        let starts = (0..).zip(ready).map(|(node, was_ready)| NodeStart {
+            node,
+            was_ready,
+            has_failed: true,
+            ..NodeStart::default()
+        });
+        let observed = Observations {
+            starts: starts.collect(),
+            ..Observations::default()
+        };
+        history.check_observed(&small_expectations(), &observed)
+    };
+    assert_violated(&check([false, false]), "DUR", &["unreadable"]);
+    assert_inconclusive(&check([false, true]), "DUR", "refused");
 }

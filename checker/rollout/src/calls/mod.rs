@@ -74,6 +74,7 @@ impl CallStep {
         if tainted {
             "the target node's state is unknown".clone_into(&mut prediction.because);
             prediction.nothing(Outcome::Any, &world);
+            prediction.is_relaxed = true;
         }
         prediction
     }

@@ -288,6 +288,9 @@ fn an_impossible_outcome_marks_the_node_and_is_reported_once() {
     );
     model.observe(&start, &refused);
     assert!(model.is_tainted(1) && !model.is_tainted(0));
-    assert_eq!(model.expect(&start).outcomes, [Outcome::Any]);
-    assert_eq!(model.expect(&start).disagreements(&refused), []);
+    // The earlier failure excuses neither another one, nor an exit.
+    assert_eq!(model.expect(&start).disagreements(&refused).len(), 1);
+    assert!(!model.may_halt(1));
+    model.assume(&start);
+    assert!(!model.is_tainted(1));
 }

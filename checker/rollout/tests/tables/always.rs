@@ -1,8 +1,12 @@
 //! Tests of the behavior that must work at every stage of a rollout.
 
-use keyquake_rollout::{Call, MemberChange, Observation, Outcome, Release, Send, Setup, Step};
+use keyquake_rollout::{
+    Call, KekFile, MemberChange, Observation, Outcome, Release, Send, Setup, Step,
+};
 
-use crate::kit::{ALL, Run, call, call_at, disturbed, halts, member, refused, seen, sent, start};
+use crate::kit::{
+    ALL, Run, call, call_at, disturbed, halts, member, refused, seen, sent, start, with_kek,
+};
 
 /// The calls made over the lifetime of a cluster on the newest release.
 const LIFE: [Call; 6] = [
@@ -274,4 +278,15 @@ fn cutover_may_be_committed_if_a_node_crashes_before_the_response() {
                 .contains(&Outcome::Accepted)
         );
     }
+}
+
+#[test]
+fn a_node_must_still_start_after_an_unexpected_outcome() {
+    let mut run = Run::in_phase(1);
+    let wrong_key = with_kek(ALL, KekFile::Foreign);
+    assert!(!run.expect(&start(1, wrong_key)).allows(&Outcome::Serves));
+    run.0.observe(&start(1, wrong_key), &seen(Outcome::Serves));
+    let expected = run.expect(&start(1, ALL));
+    assert!(expected.allows(&Outcome::Serves));
+    assert!(!expected.allows(&refused("panic")) && !expected.allows(&Outcome::Halts(None)));
 }

@@ -309,9 +309,9 @@ fn refusal_with_wrong_name_is_a_finding_and_changes_nothing() {
     run.0.observe(&foreign, &seen);
     let next = run.expect(&start(1, ALL));
     assert_eq!(next.outcomes, [Outcome::Serves], "{next:#?}");
-    // After an unexpected refusal, any outcome is possible.
+    // An unexpected refusal does not excuse the next one.
     run.0.observe(&start(1, ALL), &seen);
-    assert_eq!(run.expect(&start(1, ALL)).outcomes, [Outcome::Any]);
+    assert_eq!(run.expect(&start(1, ALL)).outcomes, [Outcome::Serves]);
 }
 
 #[test]

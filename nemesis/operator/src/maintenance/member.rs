@@ -4,11 +4,9 @@
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use keyquake_cluster::{NodeSpec, NodeStatus};
+use keyquake_cluster::{Ending, NodeSpec, NodeStatus};
 use keyquake_invariants::Invariant;
-use keyquake_nemesis::{
-    Context, Fault, GRACE, HEAL_WITHIN, OutcomeRecord, PlannedFault, is_shutdown_exit,
-};
+use keyquake_nemesis::{Context, Fault, GRACE, HEAL_WITHIN, OutcomeRecord, PlannedFault};
 use keyquake_record::{FaultFacts, MembershipFacts, OutcomeFacts, StepSubject};
 use keyquake_rollout::{MemberChange, Outcome};
 
@@ -177,9 +175,7 @@ impl ChangeMembers<'_> {
             .await
             .map_err(|error| format!("{removed}, but {error}"))?;
         let why = match stopped {
-            NodeStatus::Exited(exit_status) if !is_shutdown_exit(exit_status) => {
-                exit_log::of_node(context, self.node).await
-            }
+            NodeStatus::Exited(Ending::Code(1..)) => exit_log::of_node(context, self.node).await,
             _ => None,
         };
         let why = why.map_or_else(String::new, |why| format!(": {why}"));
@@ -399,6 +395,7 @@ impl Fault for ChangeMembers<'_> {
             context,
         };
         let response = change_membership(&protocol, self.change).await;
+        self.rollout.account_for_exits(self.node);
         self.is_accepted = response.outcome == Outcome::Accepted;
         match response.outcome {
             Outcome::Accepted => Ok(response.evidence),

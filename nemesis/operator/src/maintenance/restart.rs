@@ -8,17 +8,17 @@ use std::time::Instant;
 use async_trait::async_trait;
 use keyquake_invariants::Invariant;
 use keyquake_nemesis::{
-    Context, Fault, HEAL_WITHIN, NO_LOG_LINE, OutcomeRecord, PlannedFault, ensure_serving, join,
+    Context, Fault, HEAL_WITHIN, OutcomeRecord, PlannedFault, ensure_serving, join,
 };
 use keyquake_record::{
     FaultFacts, KeyChangeCrash, KeyChangeFacts, OutcomeFacts, RotationFacts, StepSubject,
 };
 use keyquake_rollout::Outcome;
 
+use super::Maintained;
 use super::interruption::crashes_since;
 use super::key_change::KeyVersions;
 use super::rotate::ROTATE_KEY;
-use super::{Maintained, exit_log};
 use crate::request::Roll;
 
 /// The invariant that a restarted node must serve requests again.
@@ -112,6 +112,7 @@ impl RollingRestart<'_> {
         }
         .map_err(|error| format!("cannot start {name} with {change}: {error}"))?;
         let start_time = Instant::now();
+        let _exit_guard = self.store.rollout.exit_checks([node]);
         let started = context.cluster.restart(node, next.clone()).await;
         let pid = started
             .map_err(|error| format!("failed to restart {name} (previously {before}): {error}"))?;
@@ -150,6 +151,7 @@ impl RollingRestart<'_> {
             false => Outcome::Refused(None),
         };
         self.record(context, node, &outcome, &evidence).await;
+        self.store.rollout.account_for_exits(node);
         self.lost.push(node);
         Ok(evidence)
     }
@@ -179,21 +181,13 @@ impl RollingRestart<'_> {
         });
     }
 
-    /// Records the nodes that exited unexpectedly while other nodes were being restarted.
-    async fn record_exits(&mut self, context: &Context<'_>) {
+    /// Notes the nodes that exited unexpectedly while other nodes were being restarted. The run reports their exits.
+    async fn note_exits(&mut self, context: &Context<'_>) {
         for node in self.nodes.clone() {
             let is_down = !context.cluster.status(node).is_up() && !self.lost.contains(&node);
-            if !is_down || context.was_taken_down_since(node).await {
-                continue;
+            if is_down && !context.was_taken_down_since(node).await {
+                self.lost.push(node);
             }
-            let (name, status) = (context.cluster.id(node), context.cluster.status(node));
-            let why = exit_log::of_node(context, node)
-                .await
-                .unwrap_or_else(|| NO_LOG_LINE.to_owned());
-            let evidence = format!("{name} unexpectedly {status}: {why}");
-            self.record(context, node, &Outcome::Refused(None), &evidence)
-                .await;
-            self.lost.push(node);
         }
     }
 }
@@ -230,7 +224,7 @@ impl Fault for RollingRestart<'_> {
         let mut seen = Vec::new();
         for node in self.nodes.clone() {
             seen.push(self.restart(context, node).await?);
-            self.record_exits(context).await;
+            self.note_exits(context).await;
             if !self.lost.is_empty() {
                 seen.push("the remaining nodes were skipped".to_owned());
                 break;
@@ -244,7 +238,7 @@ impl Fault for RollingRestart<'_> {
     }
 
     async fn check(&mut self, context: &Context<'_>) -> Result<String, String> {
-        self.record_exits(context).await;
+        self.note_exits(context).await;
         let check_node = |node: &u16| {
             format!(
                 "{}: {}",

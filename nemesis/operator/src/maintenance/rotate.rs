@@ -25,8 +25,6 @@ pub static ROTATE_KEY: FaultKind = FaultKind {
     needs: "must be scheduled in a plan; the store file must have an [encryption] section",
     proves: "the key version increases, if the store file has `active-key`; each restarted node serves requests, and \
         one that fails to do so is reported as a finding",
-    // Accept every exit status here, because a rotation by restart checks and reports the exits of its nodes itself.
-    explains: |_| true,
     targets: Targets {
         fits: |target| *target == Target::All || (Targets::ONE_NODE.fits)(target),
         all: "\"all\", \"leader\", \"follower\" or one node",
@@ -40,7 +38,7 @@ pub static ROTATE_KEY: FaultKind = FaultKind {
 /// Rejects a `rotate-key` step that the store does not support.
 pub(super) fn check(step: &PlannedFault, rotation: Option<KeyRotation>) -> Result<(), String> {
     if rotation.is_none() {
-        return Err("this store has no key to rotate: its store file has no [encryption] section with `text` or `rotate`".to_owned());
+        return Err("this store cannot rotate its key: [encryption] in its store file needs `rotate`, or {previous-key} in `text`".to_owned());
     }
     if step.target != Target::All && rotation == Some(KeyRotation::Rolling) {
         return Err(format!(

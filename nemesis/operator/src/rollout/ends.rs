@@ -37,11 +37,6 @@ impl Rollout {
         }
     }
 
-    /// Checks whether a call is in flight, in which case the cause of an exit may not be known yet.
-    pub fn has_open_call(&self) -> bool {
-        self.state().calls > 0
-    }
-
     /// Records that a node halted at this log entry, although the rollout rules did not predict it. If other nodes
     /// halted there too, the entry is assumed to halt every replica on every start.
     pub fn halted_by_itself(&self, node: u16, index: u64) {
@@ -152,15 +147,5 @@ mod tests {
         assert!(rollout.has_run_on_disk(1) && !rollout.has_run_on_disk(0));
         rollout.tampered(1);
         assert!(!rollout.has_run_on_disk(1));
-    }
-
-    #[test]
-    fn calls_are_counted() {
-        let rollout = Rollout::default();
-        let (one, two) = (rollout.start_call(), rollout.start_call());
-        drop(one);
-        assert!(rollout.has_open_call());
-        drop(two);
-        assert!(!rollout.has_open_call());
     }
 }

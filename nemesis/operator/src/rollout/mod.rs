@@ -5,6 +5,7 @@
 //! node's exit.
 
 mod ends;
+mod exit_checks;
 mod expect;
 mod halts;
 mod lost;
@@ -20,6 +21,7 @@ use keyquake_rollout::{Call, Expectation, Model, Observation, Outcome, Setup, St
 
 use crate::operator::KeyState;
 
+pub use exit_checks::UnexplainedExit;
 pub use expect::Expect;
 pub(crate) use halts::HaltComparison;
 pub use lost::LostNode;
@@ -34,6 +36,8 @@ struct State {
     outage: bool,
     /// The nodes whose exits are being checked by steps, with the number of such steps.
     exit_checks: BTreeMap<u16, u32>,
+    /// How often a step has accounted for the exits of each node.
+    accounted_exits: BTreeMap<u16, u64>,
     /// Nodes that are down, and whose exit has already been compared with the allowed outcomes.
     exited: BTreeSet<u16>,
     /// Nodes that cannot start successfully until their release, flags or files change.
@@ -292,44 +296,6 @@ impl Rollout {
             .is_none_or(|rule| !must_exit(&rule.outcomes))
     }
 
-    /// Checks whether a node's exit is already accounted for, and so need not be reported. This is the case if a step
-    /// checks the exit itself, or if the model allows the node to halt at any time.
-    pub fn explains(&self, node: u16) -> bool {
-        let state = self.state();
-        let may_halt = |model: &Model| model.may_halt(node);
-        state.exit_checks.contains_key(&node)
-            || state.exited.contains(&node)
-            || state.model.as_ref().is_some_and(may_halt)
-    }
-
-    /// Makes the caller responsible for checking the exits of these nodes until the guard is dropped.
-    pub(crate) fn exit_checks(&self, nodes: impl IntoIterator<Item = u16>) -> ExitCheckGuard<'_> {
-        let nodes: Vec<u16> = nodes.into_iter().collect();
-        let mut state = self.state();
-        for &node in &nodes {
-            *state.exit_checks.entry(node).or_default() += 1;
-        }
-        ExitCheckGuard {
-            rollout: self,
-            nodes,
-        }
-    }
-
-    /// Records that a node exited and that the exit was checked.
-    pub(crate) fn exited(&self, node: u16) {
-        self.state().exited.insert(node);
-    }
-
-    /// Checks whether a node is down because it halted or refused to start, and that exit has already been checked.
-    pub(crate) fn has_exited(&self, node: u16) -> bool {
-        self.state().exited.contains(&node)
-    }
-
-    /// Records that a node is being started again.
-    pub(crate) fn started(&self, node: u16) {
-        self.state().exited.remove(&node);
-    }
-
     /// Records that a node's disk was saved.
     pub(crate) fn saved(&self, node: u16) {
         self.state().saved.push(node);
@@ -354,27 +320,6 @@ pub(crate) enum OutageChange {
     Starts,
     /// The cluster has a working majority again.
     Ends,
-}
-
-/// Marks the nodes whose exits a step checks itself, so that the exits are not reported twice. Dropping the guard
-/// removes the mark.
-pub(crate) struct ExitCheckGuard<'a> {
-    rollout: &'a Rollout,
-    nodes: Vec<u16>,
-}
-
-impl Drop for ExitCheckGuard<'_> {
-    fn drop(&mut self) {
-        let mut state = self.rollout.state();
-        for node in &self.nodes {
-            if let Some(count) = state.exit_checks.get_mut(node) {
-                *count -= 1;
-                if *count == 0 {
-                    state.exit_checks.remove(node);
-                }
-            }
-        }
-    }
 }
 
 impl From<Expectation> for StepRule {

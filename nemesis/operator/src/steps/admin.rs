@@ -9,7 +9,7 @@ use keyquake_nemesis::{
     ActiveFault, Context, Fault, FaultKind, Field, InFlight, PAUSE, PlannedFault, Seconds, Target,
     Targets,
 };
-use keyquake_record::{FaultFacts, KeyChangeFacts, OutcomeFacts, RotationFacts, StepSubject};
+use keyquake_record::{FaultFacts, KeyChangeFacts, OutcomeFacts, RotationFacts, Skip, StepSubject};
 use keyquake_rollout::{Call, EpochChoice, Mistake, Outcome, Send, Step};
 
 use super::outcome::OutcomeSubject;
@@ -168,14 +168,15 @@ impl AdminStep<'_> {
         let mut texts = vec![response.evidence.clone()];
         let (members, unchanged) = rule.consequences(&response.outcome);
         let is_repeated = self.request.send.is_earlier() && response.outcome == Outcome::Accepted;
-        // Skip the check for unchanged keys if another call overlapped, because that call may have changed them.
-        if unchanged
-            && !open_call.has_overlapped()
-            && (is_repeated || matches!(response.outcome, Outcome::Refused(_)))
-        {
+        let must_keep_keys =
+            unchanged && (is_repeated || matches!(response.outcome, Outcome::Refused(_)));
+        if must_keep_keys && !open_call.has_overlapped() {
             texts.push(self.unchanged(context, rule, before, is_repeated).await);
         } else if is_repeated {
             texts.extend(self.check_reactivation(context, rule, &before).await);
+        } else if must_keep_keys {
+            let why = "another call was in flight";
+            texts.push(self.skip_keys(context, rule, Skip::ConcurrentKeyChange, why));
         }
         let (mut members, more) = context.members(rule, &members, &ends).await;
         texts.extend(more);
@@ -242,6 +243,7 @@ impl AdminStep<'_> {
             // Prefer the index of the first request, because a duplicate may be committed later without any effect.
             log_index: response.first_index.or(response.index),
             key_id: response.key_id,
+            skipped: None,
         }
     }
 
@@ -308,6 +310,20 @@ impl AdminStep<'_> {
         }
     }
 
+    /// Records that the keys after this call were not compared, and returns a description.
+    fn skip_keys(
+        &self,
+        context: &StepContext<'_>,
+        rule: &StepRule,
+        skip: Skip,
+        why: &str,
+    ) -> String {
+        let mut about = self.keys_subject(self.request.send.is_earlier());
+        about.facts.skipped = Some(skip);
+        context.outcome(rule, about, &Outcome::Unknown, why);
+        format!("keys were not compared, because {why}")
+    }
+
     /// Checks a repeated call after which the keys may differ, such as the retry of an indeterminate rotation. Even
     /// then, no node may return to a key that it has replaced.
     async fn check_reactivation(
@@ -351,31 +367,41 @@ impl AdminStep<'_> {
             after = keys(context).await;
         }
         let names = |node: u16| context.run.cluster.id(node).to_owned();
-        let is_old = |keys: &KeyState| context.rollout.was_shown(keys);
         // If the nodes reported different keys before the call, a lagging node may still be applying earlier key
         // changes. Give it time to catch up.
         let were_apart = before
             .values()
             .any(|keys| before.values().next() != Some(keys));
         let deadline = Instant::now() + CATCH_UP;
-        while were_apart && changed(&before, &after, is_old).is_some() && Instant::now() < deadline
-        {
+        while were_apart && changed(&before, &after).is_some() && Instant::now() < deadline {
             tokio::time::sleep(SETTLE).await;
             after = keys(context).await;
         }
-        let (outcome, evidence) = match (changed(&before, &after, is_old), silent(&after)) {
+        let reports_late = |keys: &KeyState| {
+            let mut late = after.iter().filter(|(node, _)| !before.contains_key(node));
+            late.any(|(_, other)| other == keys)
+        };
+        let (outcome, evidence) = match (changed(&before, &after), silent(&after)) {
             // A new leader may rotate the keys at any time. The disk audit checks how often it does.
             (Some((_, is)), _)
                 if is_rotated(&before, is)
-                    && !is_old(&is)
+                    && !context.rollout.was_shown(&is)
                     && may_rotate_on_startup(context).await =>
             {
-                return "the keys were rotated, which rotate-on-startup allows".to_owned();
+                let why = "they were rotated, which rotate-on-startup allows";
+                return self.skip_keys(context, rule, Skip::ConcurrentKeyChange, why);
+            }
+            // A node that has been silent may be ahead of those that reported.
+            (Some((_, is)), _) if reports_late(&is) && context.rollout.was_shown(&is) => {
+                let why = "a lagging node may have caught up";
+                return self.skip_keys(context, rule, Skip::KeysNotReported, why);
+            }
+            (None, None) if before.is_empty() => {
+                let why = "no node reported them before the call";
+                return self.skip_keys(context, rule, Skip::KeysNotReported, why);
             }
             (Some((node, is)), _) => {
-                let was = before
-                    .get(&node)
-                    .map_or_else(|| "no keys".to_owned(), KeyState::to_string);
+                let was = before[&node];
                 (
                     Outcome::Changed,
                     format!("the keys of {} changed from ({was}) to ({is})", names(node)),
@@ -388,11 +414,10 @@ impl AdminStep<'_> {
                     names(node)
                 ),
             ),
-            // Nodes that have no keys report nothing, so there is nothing that could have changed.
             (None, None) => (
                 Outcome::Unchanged,
                 format!(
-                    "all nodes that have keys ({}) report the same keys as before",
+                    "all nodes that responded ({}) report the same keys as before",
                     before.len()
                 ),
             ),

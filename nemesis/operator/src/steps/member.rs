@@ -7,7 +7,6 @@ use async_trait::async_trait;
 use keyquake_cluster::NodeSpec;
 use keyquake_nemesis::{
     Context, Fault, FaultKind, Field, GRACE, HEAL_WITHIN, PlannedFault, Target, Targets,
-    is_shutdown_exit,
 };
 use keyquake_record::{FaultFacts, MembershipFacts, OutcomeFacts, StepSubject};
 use keyquake_rollout::{MemberChange, Outcome, Step, Tamper};
@@ -32,7 +31,6 @@ pub static MEMBER: FaultKind = FaultKind {
     needs: "must be scheduled in a plan; a spare node (`spares`) for each node to add",
     proves: "the cluster's configuration shows the change and a joining node serves requests, or the change is \
          rejected with a named error",
-    explains: is_shutdown_exit,
     targets: Targets {
         fits: |target| matches!(target, Target::Nodes(nodes) if nodes.len() == 1),
         all: "one named node",
@@ -337,6 +335,8 @@ impl Fault for MemberStep<'_> {
             texts.extend(more);
         }
         context.observe(&step, response.outcome.clone(), seen);
+        // The checker finds the failures of this node among its recorded processes.
+        context.rollout.account_for_exits(node);
         drop(exit_guard);
         let was_learner = self.change != MemberChange::AddLearner
             && self.change.adds()

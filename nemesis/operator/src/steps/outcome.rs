@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use keyquake_cluster::{Ending, NodeSpec, NodeStatus};
 use keyquake_invariants::Invariant;
 use keyquake_nemesis::{NO_LOG_LINE, OutcomeRecord, exit_log_line};
-use keyquake_record::{OutcomeFacts, StepSubject};
+use keyquake_record::{OutcomeFacts, Skip, StepSubject};
 use keyquake_rollout::{Observation, Outcome, Step};
 
 use super::StepContext;
@@ -36,10 +36,16 @@ impl StepContext<'_> {
         observed: &Outcome,
         evidence: &str,
     ) {
+        let is_relaxed = (rule.modelled.iter())
+            .any(|model| model.is_relaxed && model.outcomes == about.expected);
+        let relaxed = is_relaxed.then_some(Skip::UnknownNodeState);
         self.run.sink.outcome(OutcomeRecord {
             fault: self.run.fault,
             invariant: rule.invariant,
-            facts: about.facts,
+            facts: OutcomeFacts {
+                skipped: about.facts.skipped.or(relaxed),
+                ..about.facts
+            },
             node: about.node,
             expected: about.expected.iter().map(Outcome::to_string).collect(),
             because: rule.because.clone(),
@@ -122,6 +128,7 @@ impl StepContext<'_> {
                 Ok(Some(stopped)) => {
                     let observed = outcome_of_exit(stopped.reason.as_ref(), true);
                     let evidence = format!("{name} {stopped}");
+                    self.rollout.account_for_exits(node);
                     (log_line, last) = (stopped.log_line(), stopped.reason);
                     (observed, evidence)
                 }

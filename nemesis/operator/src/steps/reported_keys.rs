@@ -6,17 +6,16 @@ use super::StepContext;
 use crate::operator::KeyState;
 
 /// Returns a node whose keys after a rejected call differ from all keys reported before the call. This ignores a
-/// lagging node that has caught up, and a previously unreachable node that still has old keys.
+/// lagging node that has caught up, and a node whose earlier keys are unknown.
 pub(super) fn changed(
     before: &BTreeMap<u16, KeyState>,
     after: &BTreeMap<u16, KeyState>,
-    is_old: impl Fn(&KeyState) -> bool,
 ) -> Option<(u16, KeyState)> {
-    let known = |node: &u16, keys: &KeyState| {
-        before.values().any(|was| was == keys) || (!before.contains_key(node) && is_old(keys))
+    let is_new = |(node, keys): &(&u16, &KeyState)| {
+        before.contains_key(node) && before.values().all(|was| was != *keys)
     };
-    let new = after.iter().find(|(node, keys)| !known(node, keys))?;
-    Some((*new.0, *new.1))
+    let (node, keys) = after.iter().find(is_new)?;
+    Some((*node, *keys))
 }
 
 /// Returns an active key in `after` that is older than the one in `before`. `history` has the node's earlier reports.
@@ -62,10 +61,13 @@ pub(super) async fn may_rotate_on_startup(context: &StepContext<'_>) -> bool {
 pub(super) async fn keys(context: &StepContext<'_>) -> BTreeMap<u16, KeyState> {
     let (mut all, reachability) = (BTreeMap::new(), context.reachability());
     for node in 0..context.run.cluster.node_count() {
-        if reachability.runs(node)
-            && let Some(keys) = context.operator.keys(node).await
-        {
+        if !reachability.runs(node) {
+            continue;
+        }
+        if let Some(keys) = context.operator.keys(node).await {
             all.insert(node, keys);
+        } else if context.operator.has_no_keys(node).await {
+            all.insert(node, KeyState::default());
         }
     }
     all
@@ -88,9 +90,8 @@ mod tests {
 
     #[test]
     fn only_previously_unseen_keys_are_a_change() {
-        let is_old = |keys: &KeyState| keys.storage_key == 3;
         let node = |before: &[(u16, u32)], after: &[(u16, u32)]| {
-            changed(&shown(before), &shown(after), is_old).map(|(node, _)| node)
+            changed(&shown(before), &shown(after)).map(|(node, _)| node)
         };
         let before = [(0, 7), (1, 7), (2, 5)];
         assert_eq!(
@@ -103,10 +104,11 @@ mod tests {
         assert_eq!(
             node(&[(0, 7)], &[(0, 7), (1, 3)]),
             None,
-            "it was unreachable"
+            "its earlier keys are unknown"
         );
         assert_eq!(node(&[(0, 7)], &[(0, 3)]), Some(0), "old keys are back");
-        assert_eq!(node(&[], &[(2, 7)]), Some(2));
+        assert_eq!(node(&[(2, 0)], &[(2, 7)]), Some(2), "it had no keys");
+        assert_eq!(node(&[], &[(2, 7)]), None);
         assert_eq!(node(&[], &[]), None);
     }
 

@@ -6,8 +6,7 @@ use std::time::Instant;
 use async_trait::async_trait;
 use keyquake_cluster::{NodeSpec, NodeStatus};
 use keyquake_nemesis::{
-    Context, Fault, FaultKind, Field, HEAL_WITHIN, PlannedFault, ensure_serving, is_shutdown_exit,
-    join,
+    Context, Fault, FaultKind, Field, HEAL_WITHIN, PlannedFault, ensure_serving, join,
 };
 use keyquake_rollout::{Outcome, Tamper};
 
@@ -28,7 +27,6 @@ pub static ROLL: FaultKind = FaultKind {
     proves: "each restarted node serves requests and reports its release and flags (for an external store, its binary \
         or image has the digest of that release), or it exits as expected with a named error and leaves its disk \
         unchanged",
-    explains: is_shutdown_exit,
     fields: &[
         RELEASE,
         ENCRYPTION,

@@ -3,7 +3,7 @@
 
 use async_trait::async_trait;
 use keyquake_cluster::NodeStatus;
-use keyquake_nemesis::{Context, Fault, FaultKind, Field, ensure_serving, is_shutdown_exit, join};
+use keyquake_nemesis::{Context, Fault, FaultKind, Field, ensure_serving, join};
 use keyquake_rollout::{Outcome, Step};
 
 use super::starting::Start;
@@ -18,7 +18,6 @@ pub static SAVE: FaultKind = FaultKind {
         `tamper` field",
     needs: "must be scheduled in a plan; disk space for the copy in the run directory",
     proves: "the files were copied, and each node serves requests again",
-    explains: is_shutdown_exit,
     fields: &[Field::of::<bool>("live"), EXPECT],
     describe: Save::describe,
     ..FaultKind::STEP

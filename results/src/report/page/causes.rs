@@ -4,7 +4,9 @@ use keyquake_judge::RootCause;
 use maud::{Markup, html};
 
 use super::View;
-use crate::report::describe::{consequences, rounded_seconds, shortened, violations_of};
+use crate::report::describe::{
+    consequences, rounded_seconds, shortened, violations_of, worst_first,
+};
 
 /// The maximum number of characters of an explanation. The violation itself shows the full text.
 const EXPLANATION_LENGTH: usize = 500;
@@ -17,7 +19,7 @@ pub fn list(view: &View) -> Markup {
     html! {
         @if !causes.is_empty() {
             ol.causes {
-                @for (index, cause) in causes.iter().enumerate() {
+                @for (index, cause) in worst_first(view.judgement) {
                     li {
                         (entry(cause))
                         @if let Some(lines) = view.sources.backgrounds.get(index).filter(|lines| !lines.is_empty()) {

@@ -138,6 +138,19 @@ impl Caller {
         node.queries.sidecar_state().await.ok()
     }
 
+    /// Returns whether a node responds that it has no sidecar.
+    pub async fn has_no_sidecar(&self, node: u16) -> bool {
+        let Some(node) = self.nodes.get(usize::from(node)) else {
+            return false;
+        };
+        let error = node.queries.sidecar_state().await.err();
+        let refusal = error.as_ref().and_then(AdminError::refusal);
+        matches!(
+            refusal,
+            Some(Refusal::SidecarMissing | Refusal::SidecarPathNotConfigured)
+        )
+    }
+
     /// Returns the log index up to which a node has applied key changes. If the release doesn't track this, returns the
     /// node's Raft applied index instead. That is safe, because the applied index never includes an entry that halted
     /// the node.

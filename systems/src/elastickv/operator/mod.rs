@@ -118,6 +118,13 @@ impl Operator for StoreOperator {
         })
     }
 
+    async fn has_no_keys(&self, node: u16) -> bool {
+        match self.caller.get() {
+            Some(caller) => caller.has_no_sidecar(node).await,
+            None => false,
+        }
+    }
+
     fn setup(&self, node: &NodeSpec) -> Result<Setup, String> {
         setup::of(node, &key_files(node))
     }

@@ -6,6 +6,7 @@ use proptest::prelude::*;
 use proptest::sample::{Index, subsequence};
 
 use super::*;
+use crate::findings::damage::Damage;
 
 const HARM: [&str; 4] = ["lost-write", "clear-value", "exit", "member-unserved"];
 
@@ -27,7 +28,10 @@ fn crashed(error: &str, entry: u32) -> BuildSample {
 
 fn waiving(work: &GateWork, finding: &str) -> KnownFindings {
     KnownFindings {
-        waivers: vec![work.outline.blank_waiver(&signature(finding).id())],
+        waivers: vec![
+            work.outline
+                .blank_waiver(&signature(finding).id(), Some(Damage::Fatal)),
+        ],
         ..KnownFindings::default()
     }
 }

@@ -81,7 +81,7 @@ impl Evidence {
             setup,
             timeline: run.timeline.clone(),
             acknowledged: Acknowledged::read(plan, run),
-            log: LogEvents::read(&run.path.with_file_name(""), plan, &index),
+            log: LogEvents::read(&run.path.with_file_name(""), plan, &index, &run.timeline),
             index,
         }
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use keyquake_cluster::{node_name, path_ends_with};
 use keyquake_plan::Plan;
-use keyquake_record::{EvidenceIndex, node_output, node_position, read_node_log};
+use keyquake_record::{EvidenceIndex, Timeline, node_output, node_position, read_node_log};
 use keyquake_systems::RaftLog;
 
 #[derive(Default)]
@@ -25,7 +25,7 @@ pub(super) struct InstallMessage {
 }
 
 impl LogEvents {
-    pub fn read(run: &Path, plan: &Plan, index: &EvidenceIndex) -> Self {
+    pub fn read(run: &Path, plan: &Plan, index: &EvidenceIndex, timeline: &Timeline) -> Self {
         let patterns = keyquake_systems::facts(plan.cluster.system).raft_log;
         let mut events = LogEvents::default();
         for node in 0..plan.all_nodes() {
@@ -43,6 +43,14 @@ impl LogEvents {
                     indexes,
                 });
             }
+            for (time_ns, _) in messages(&log, &patterns.sent) {
+                let lagging = lagging_node(index, timeline, time_ns);
+                events.installs.extend(lagging.map(|node| InstallMessage {
+                    node,
+                    time_ns,
+                    indexes: None,
+                }));
+            }
         }
         events.installs.sort_by_key(|install| install.time_ns);
         for copy in index.copies() {
@@ -54,6 +62,21 @@ impl LogEvents {
         }
         events
     }
+}
+
+/// Returns the node that was last restarted, or that was last the only target of a fault.
+fn lagging_node(index: &EvidenceIndex, timeline: &Timeline, time_ns: u64) -> Option<u16> {
+    let period = timeline.main_ns?..time_ns;
+    let starts = index.starts.iter().map(|start| (start.from_ns, start.node));
+    let faults = timeline
+        .faults
+        .values()
+        .filter(|fault| fault.nodes.len() == 1);
+    let events = starts.chain(faults.map(|fault| (fault.start_ns(), fault.nodes[0])));
+    events
+        .filter(|(ns, _)| period.contains(ns))
+        .max()
+        .map(|(_, node)| node)
 }
 
 /// Returns the time and text of each line of a node's output that matches a pattern.

@@ -1,0 +1,101 @@
+//! Detects the failures of the host that would otherwise be blamed on the store. The run then ends without a verdict.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use nix::sys::statvfs::statvfs;
+use tokio::sync::SetOnce;
+
+/// Below this much free space, a write of the store may fail. etcd's Raft library allocates 64 MB at once.
+pub const FREE_BYTES_MIN: u64 = 64 << 20;
+const FREE_INODES_MIN: u64 = 100;
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// A failure of the host or of keyquake's own services.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct HostFailure(pub(crate) String);
+
+/// The first failure of a run.
+pub(crate) type FailureSlot = Arc<SetOnce<HostFailure>>;
+
+/// Fails if the file system of a directory is too full for a run.
+pub fn check_space(dir: &Path) -> Result<(), HostFailure> {
+    // Some file systems have no limits, and report zero blocks or inodes in total.
+    let Ok(disk) = statvfs(dir) else {
+        return Ok(());
+    };
+    let free = disk.blocks_available().saturating_mul(disk.fragment_size());
+    let lack = if disk.blocks() > 0 && free < FREE_BYTES_MIN {
+        format!("{} MiB", free >> 20)
+    } else if disk.files() > 0 && disk.files_available() < FREE_INODES_MIN {
+        format!("{} inodes", disk.files_available())
+    } else {
+        return Ok(());
+    };
+    Err(HostFailure(format!(
+        "the disk of the results directory is full ({lack} free), which is not a bug in the store; free some space, \
+         or pass another --results"
+    )))
+}
+
+/// Watches the disk that holds a run directory, and the files that keyquake has created in it.
+pub(crate) struct HostWatch {
+    dir: PathBuf,
+    modes: Vec<(PathBuf, u32)>,
+    slot: FailureSlot,
+}
+
+impl HostWatch {
+    /// Only the host changes the permissions of `files`. Those that do not exist are ignored.
+    pub fn new(dir: &Path, files: impl IntoIterator<Item = PathBuf>, slot: FailureSlot) -> Self {
+        let modes = files.into_iter().filter_map(|file| {
+            let mode = mode(&file)?;
+            Some((file, mode))
+        });
+        HostWatch {
+            dir: dir.to_owned(),
+            modes: modes.collect(),
+            slot,
+        }
+    }
+
+    /// Checks the host now, and returns the first failure so far.
+    pub fn failure(&self) -> Option<HostFailure> {
+        if let Err(failure) = check_space(&self.dir).and_then(|()| self.check_modes()) {
+            let _ = self.slot.set(failure);
+        }
+        self.slot.get().cloned()
+    }
+
+    pub async fn wait(&self) -> HostFailure {
+        loop {
+            if let Some(failure) = self.failure() {
+                return failure;
+            }
+            let _ = tokio::time::timeout(POLL_INTERVAL, self.slot.wait()).await;
+        }
+    }
+
+    fn check_modes(&self) -> Result<(), HostFailure> {
+        match self
+            .modes
+            .iter()
+            .find(|(file, old)| mode(file) != Some(*old))
+        {
+            None => Ok(()),
+            Some((file, _)) => Err(HostFailure(format!(
+                "another program removed {} or changed its permissions, which is not a bug in the store; leave the \
+                 directory of a run alone until it has finished",
+                file.display()
+            ))),
+        }
+    }
+}
+
+fn mode(file: &Path) -> Option<u32> {
+    Some(fs::metadata(file).ok()?.mode())
+}
