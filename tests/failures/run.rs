@@ -1,6 +1,7 @@
 //! Runs keyquake with default options on a store behind the launcher, and summarizes the result.
 
 use std::fmt;
+use std::ops::Range;
 use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -18,6 +19,8 @@ use crate::table::{Failure, name};
 /// The environment variable that names a directory in which to keep the runs.
 const KEEP: &str = "KEYQUAKE_TEST_KEEP";
 const LAST_SEED: u64 = 500;
+/// When reads are stale in a run with a minor finding, from the first write.
+const MINOR: Range<Duration> = Duration::from_millis(1_000)..Duration::from_millis(1_300);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The options of a run, which a cell and its control have in common.
@@ -27,6 +30,7 @@ pub struct Run {
     plan: Plan,
     /// Identifies the options in file names.
     pub label: String,
+    pub has_minor_finding: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -43,12 +47,18 @@ pub struct Finding {
     pub id: String,
     pub invariant: String,
     pub anomaly: String,
+    pub severity: String,
     pub explanation: String,
+    pub is_accepted: bool,
 }
 
 impl Run {
     /// Chooses the first seed whose default plan has the faults that a failure needs.
-    pub fn first_for(store: Store, failure: Failure) -> anyhow::Result<Run> {
+    pub fn first_for(
+        store: Store,
+        failure: Failure,
+        has_minor_finding: bool,
+    ) -> anyhow::Result<Run> {
         let scene = Scene::new();
         let system = name(store);
         for seed in 1..=LAST_SEED {
@@ -57,6 +67,9 @@ impl Run {
             if let Some(encryption) = failure.encryption(store) {
                 options.push(format!("--encryption={encryption}"));
                 label.push_str("-encrypted");
+            }
+            if has_minor_finding {
+                label.push_str("-minor");
             }
             let output = CommandOutput::of(scene.keyquake(&["plan"]).args(&options).output()?);
             ensure!(output.code == 0, "no plan for {label}: {}", output.stderr);
@@ -67,14 +80,19 @@ impl Run {
                     options,
                     plan,
                     label,
+                    has_minor_finding,
                 });
             }
         }
         bail!("no default plan up to seed {LAST_SEED} has the faults that this failure needs")
     }
 
-    /// Runs the store with a failure, or as a control.
-    pub fn execute(&self, failure: Option<Failure>) -> anyhow::Result<Outcome> {
+    /// Runs the store with a failure, or as a control. `known` returns the known-findings file for the run's findings.
+    pub fn execute(
+        &self,
+        failure: Option<Failure>,
+        known: impl Fn(&[Finding]) -> String,
+    ) -> anyhow::Result<Outcome> {
         let title = format!("{}-{}", self.label, failure.map_or("control".into(), name));
         let scene = scene(&title)?;
         let setup = Setup {
@@ -89,12 +107,21 @@ impl Run {
         let running = thread::spawn(move || command.output());
         // The test keeps the time, because a proxy can be paused, restarted or given a wrong clock.
         let onset = failure.map_or(Duration::MAX, |failure| failure.onset(&self.plan));
+        let events = if self.has_minor_finding {
+            vec![
+                (MINOR.start, Event::MinorStart),
+                (MINOR.end, Event::MinorEnd),
+                (onset.max(MINOR.end), Event::Onset),
+            ]
+        } else {
+            vec![(onset, Event::Onset)]
+        };
         let mut started = None;
         while !running.is_finished() {
-            if setup.has(Event::FirstWrite)
-                && started.get_or_insert_with(Instant::now).elapsed() >= onset
-            {
-                setup.record(Event::Onset);
+            if setup.has(Event::FirstWrite) {
+                let elapsed = started.get_or_insert_with(Instant::now).elapsed();
+                let due = events.iter().filter(|(time, _)| *time <= elapsed);
+                due.for_each(|(_, event)| setup.record(*event));
             }
             thread::sleep(POLL_INTERVAL);
         }
@@ -112,7 +139,7 @@ impl Run {
                 .filter(|invariant| invariant["verdict"] == "inconclusive")
                 .map(|invariant| (text(&invariant["id"]), text(&invariant["reason"])))
                 .collect(),
-            findings: findings(&scene)?,
+            findings: findings(&scene, &known(&findings(&scene, "")?))?,
             is_triggered: setup.has(Event::Triggered),
         };
         println!("{title}: {outcome}");
@@ -120,7 +147,7 @@ impl Run {
     }
 }
 
-fn scene(title: &str) -> anyhow::Result<Scene> {
+pub fn scene(title: &str) -> anyhow::Result<Scene> {
     let Some(parent) = std::env::var_os(KEEP) else {
         return Ok(Scene::new());
     };
@@ -132,13 +159,28 @@ fn scene(title: &str) -> anyhow::Result<Scene> {
     Ok(Scene { dir })
 }
 
-fn findings(scene: &Scene) -> anyhow::Result<Vec<Finding>> {
-    let output = scene.keyquake(&["findings", "--json"]).output()?;
-    let listed: Vec<Value> = serde_json::from_slice(&output.stdout)?;
+/// `known` holds the entries of the known-findings file.
+fn findings(scene: &Scene, known: &str) -> anyhow::Result<Vec<Finding>> {
+    std::fs::write(
+        scene.dir.path().join("known.toml"),
+        format!("format = 1\n{known}"),
+    )?;
+    parse_findings(
+        &scene
+            .keyquake(&["findings", "--json", "--known=known.toml"])
+            .output()?
+            .stdout,
+    )
+}
+
+pub fn parse_findings(json: &[u8]) -> anyhow::Result<Vec<Finding>> {
+    let listed: Vec<Value> = serde_json::from_slice(json)?;
     let finding = |finding: &Value| Finding {
         id: text(&finding["id"]),
         invariant: text(&finding["sighting"]["invariant"]),
         anomaly: text(&finding["sighting"]["anomaly"]),
+        severity: text(&finding["severity"]),
+        is_accepted: !finding["accepted"].is_null(),
         explanation: text(&finding["sighting"]["explanation"]),
     };
     Ok(listed.iter().map(finding).collect())
@@ -152,15 +194,23 @@ impl fmt::Display for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.verdict)?;
         for finding in &self.findings {
-            write!(
-                f,
-                "\n  {} {} {}: {}",
-                finding.id, finding.invariant, finding.anomaly, finding.explanation
-            )?;
+            write!(f, "\n  {finding}")?;
         }
         for (id, reason) in &self.inconclusive {
             write!(f, "\n  {id} is inconclusive: {reason}")?;
         }
         Ok(())
+    }
+}
+
+impl fmt::Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let accepted = if self.is_accepted { ", accepted" } else { "" };
+        let (id, invariant, anomaly) = (&self.id, &self.invariant, &self.anomaly);
+        write!(
+            f,
+            "{id} {invariant} {anomaly} ({}{accepted}): {}",
+            self.severity, self.explanation
+        )
     }
 }

@@ -30,6 +30,9 @@ pub struct Setup {
 pub enum Event {
     /// A proxy has received a write, so the workloads have started.
     FirstWrite,
+    /// Between these two events, reads miss all writes if the run is to have a minor finding.
+    MinorStart,
+    MinorEnd,
     /// The proxies must fail from now on.
     Onset,
     /// The failure has affected a request or a start.

@@ -74,19 +74,15 @@ impl Failure {
                 ("AVAIL", "member-unserved"),
             ],
             // Without its streams or its keyring, the store returns errors instead of wrong values.
-            Self::LosesData if matches!(store, Store::Nats | Store::Vault) => &[
-                ("DUR", "unreadable"),
-                ("AVAIL", "unavailable"),
-                ("AVAIL", "member-unserved"),
-                ("ROL-RESTART", "member-unserved"),
-            ],
+            Self::LosesData if matches!(store, Store::Nats | Store::Vault) => {
+                &[("DUR", "unreadable"), ("DUR", "lost-write")]
+            }
             Self::LosesData | Self::DropsWrites => &[
                 ("DUR", "lost-write"),
                 ("DUR", "lost-append"),
                 ("OBJ", "lost-element"),
                 ("OBJ", "lost"),
                 ("LIN", "lost-update"),
-                ("LIN", "stale-read"),
             ],
             Self::StopsWatches => &[("WATCH", "watch-stopped")],
             Self::FrozenNode => &[("LIN", "stale-read")],
@@ -94,6 +90,22 @@ impl Failure {
             Self::CrashesOnStart => &[("ROL-RESTART", "exit"), ("ROL-RESTART", "failed-restart")],
             Self::StoresPlaintext => &[("ENC-PLAIN", "canary-in-the-clear")],
         }
+    }
+
+    pub fn severity(self) -> &'static str {
+        match self {
+            Self::LosesData | Self::DropsWrites => "data-loss",
+            Self::StoresPlaintext => "exposure",
+            Self::FrozenNode | Self::StopsWatches => "consistency",
+            _ => "availability",
+        }
+    }
+
+    /// Returns whether a short outage or a single leak has the same ID. The milder form of lost data is a stale read.
+    pub fn has_milder_form(self) -> bool {
+        let is_outage = self.severity() == "availability"
+            && !matches!(self, Self::NeverFailsOver | Self::CrashesOnStart);
+        is_outage || self == Self::StoresPlaintext
     }
 
     /// Returns the value of `--encryption`, if the failure needs it. Vault is always encrypted.
@@ -150,7 +162,7 @@ pub fn known_findings(store: Store) -> &'static [&'static str] {
     }
 }
 
-fn restarts(fault: &PlannedFault) -> bool {
+pub fn restarts(fault: &PlannedFault) -> bool {
     [&KILL, &RESTART, &CRASH_LOOP, &POWER_LOSS].contains(&fault.kind)
 }
 

@@ -71,6 +71,9 @@ impl<R: Clone> Injector<R> {
         if is_write {
             self.setup.record(Event::FirstWrite);
         }
+        if !is_write && self.setup.has(Event::MinorStart) && !self.setup.has(Event::MinorEnd) {
+            rename_keys(&mut request);
+        }
         let trigger = || self.setup.record(Event::Triggered);
         let is_active = self.setup.has(Event::Onset);
         match self.setup.failure {
