@@ -198,7 +198,7 @@ fn overwritten_page_can_be_torn() {
 
 #[test]
 fn a_seed_selects_the_same_damage_on_every_disk() {
-    let damage = |bench: Bench| {
+    let damage = |mut bench: Bench| {
         let files = Vec::from_iter((0..9).map(|number| bench.at.join(number.to_string())));
         for file in &files {
             fs::write(file, [b'A'; 4 * PAGE]).unwrap();
