@@ -58,11 +58,17 @@ impl NodeStarts {
         self.run_dir.join(SCRATCH).join(node)
     }
 
-    /// Removes the links in the nodes' working directories, and the scratch directories that are then empty.
+    /// Removes keyquake's links from the scratch directories, and those that are then empty.
     pub fn tidy(&self, nodes: &[NodeSpec]) {
         for scratch in nodes.iter().map(|node| self.scratch(&node.id)) {
-            let entries = fs::read_dir(scratch.join(WORKING)).into_iter().flatten();
-            for link in entries.flatten().map(|entry| entry.path()) {
+            let dirs = [fs::read_dir(&scratch), fs::read_dir(scratch.join(WORKING))];
+            for link in dirs
+                .into_iter()
+                .flatten()
+                .flatten()
+                .flatten()
+                .map(|entry| entry.path())
+            {
                 if link.is_symlink() {
                     let _ = fs::remove_file(link);
                 }
@@ -112,13 +118,18 @@ impl StartHook for NodeStarts {
             return Ok(());
         }
         create_working_dir(launch.working_dir.insert(scratch.join(WORKING)))?;
-        launch.program = self.pinned.locate(&launch.program)?;
+        let program = std::path::absolute(&launch.program)?.display().to_string();
+        let mut located = program.clone();
+        self.pinned.relocate([&mut located].into_iter(), &scratch)?;
+        if located != program {
+            launch.program = located.into();
+        }
         let values = launch.env.iter_mut().map(|(_, value)| value);
         let commands = launch
             .args
             .iter_mut()
             .chain(launch.beside.iter_mut().flatten());
-        self.pinned.relocate(commands.chain(values))
+        self.pinned.relocate(commands.chain(values), &scratch)
     }
 
     fn failed(&self, error: &RuntimeError) {

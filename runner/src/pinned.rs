@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -67,6 +67,11 @@ impl Pinned {
         Ok(Pinned { version, copy })
     }
 
+    fn copy_path(&self) -> Option<PathBuf> {
+        let descriptor = self.copy.as_ref()?.as_raw_fd();
+        Some(format!("/proc/{}/fd/{descriptor}", std::process::id()).into())
+    }
+
     fn is_at(&self, path: &Path) -> bool {
         fs::metadata(path).is_ok_and(|metadata| Version::of(&metadata) == self.version)
     }
@@ -117,35 +122,51 @@ impl PinnedBinaries {
     pub(crate) fn locate(&self, path: &Path) -> io::Result<PathBuf> {
         let absolute = std::path::absolute(path)?;
         match self.all().get(&absolute) {
-            Some(pinned) if !pinned.is_at(&absolute) => match &pinned.copy {
-                Some(copy) => {
-                    Ok(format!("/proc/{}/fd/{}", std::process::id(), copy.as_raw_fd()).into())
-                }
-                None => Err(io::Error::other(format!(
+            Some(pinned) if !pinned.is_at(&absolute) => pinned.copy_path().ok_or_else(|| {
+                io::Error::other(format!(
                     "{} was changed or removed during the run; pass a copy that no build overwrites",
                     path.display()
-                ))),
-            },
+                ))
+            }),
             _ => Ok(path.to_owned()),
         }
     }
 
-    /// Replaces the paths of changed files in a node's command line or environment.
+    /// Replaces the paths of changed files in a node's command line or environment. A copy is reached through a link in
+    /// `links` that has the original's name, because some programs behave according to their name.
     pub(crate) fn relocate<'a>(
         &self,
         texts: impl Iterator<Item = &'a mut String>,
+        links: &Path,
     ) -> io::Result<()> {
-        let paths = Vec::from_iter(self.all().keys().cloned());
+        let all = self.all().clone();
+        let changed = Vec::from_iter(all.iter().filter(|(path, pinned)| !pinned.is_at(path)));
         for text in texts {
-            for path in &paths {
-                let original = path.to_string_lossy();
-                if text.contains(&*original) {
-                    *text = text.replace(&*original, &self.locate(path)?.to_string_lossy());
+            for (path, pinned) in &changed {
+                let link = links.join(path.file_name().unwrap_or_default());
+                for old in pinned.copy_path().iter().chain([*path]) {
+                    let new = replace_path(text, &old.to_string_lossy(), &link.to_string_lossy());
+                    if new != *text && !link.is_symlink() {
+                        symlink(self.locate(path)?, &link)?;
+                    }
+                    *text = new;
                 }
             }
         }
         Ok(())
     }
+}
+
+/// Replaces a path, except where it is only the start of a longer one.
+fn replace_path(text: &str, old: &str, new: &str) -> String {
+    let mut parts = text.split(old);
+    let mut replaced = parts.next().unwrap_or_default().to_owned();
+    for rest in parts {
+        let continues =
+            rest.starts_with(|next: char| next.is_alphanumeric() || "-_./".contains(next));
+        replaced.extend([if continues { old } else { new }, rest]);
+    }
+    replaced
 }
 
 #[cfg(test)]
@@ -172,6 +193,18 @@ mod tests {
         assert!(succeeds(&first) && succeeds(&second));
         fs::remove_file(&path).unwrap();
         assert!(succeeds(&first));
+
+        let (original, links) = (path.display(), tempfile::tempdir().unwrap());
+        let mut command = format!("{original} --data {original}-data");
+        first
+            .relocate([&mut command].into_iter(), links.path())
+            .unwrap();
+        let link = links.path().join("store");
+        assert_eq!(
+            command,
+            format!("{} --data {original}-data", link.display())
+        );
+        assert!(Command::new(link).status().unwrap().success());
     }
 
     #[test]

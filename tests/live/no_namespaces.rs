@@ -31,7 +31,9 @@ fn no_permission_for_namespaces() {
     let output = CommandOutput::capture(denied("run --faults partition"));
     assert_eq!(output.code, 4, "{}", output.stderr);
     assert!(
-        output.stderr.contains("--faults kill,pause"),
+        output
+            .stderr
+            .contains("remove them from the plan or from the options"),
         "{}",
         output.stderr
     );

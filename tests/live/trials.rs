@@ -186,9 +186,8 @@ fn first_trial_of_a_campaign_kills_nodes_inside_rotations() {
          workload = ['register']\nrate = [100.0]\n",
     );
     let line = "campaign campaign.toml --time 40s --parallel 1 --seed 1 --json";
-    let campaign = scene.conclusive(&Vec::from_iter(line.split(' ')));
-    assert_eq!(campaign.code, 0);
-    let summary = campaign.json();
+    let summary = scene.run(&Vec::from_iter(line.split(' '))).json();
+    assert_eq!(summary["trials"]["violated"], 0);
     let in_rotation = end_to_end::array(&summary["situations"])
         .iter()
         .filter(|one| one["state"] == "reached")

@@ -218,7 +218,7 @@ pub fn orphan() {
         marked_sleep(&marker, "n1"),
         // Stopped processes are killed too.
         marked_sleep(&marker, "n1"),
-        // The journal marks this node as done, so it is not killed.
+        // This node has exited, but left a daemon behind.
         marked_sleep(&marker, "n2"),
         marked_sleep(alive.marker(), "n1"),
         marked_sleep(&format!("{marker}0"), "n1"),
@@ -230,7 +230,7 @@ pub fn orphan() {
     .unwrap();
     let report = heal(dir.path(), &[]).unwrap();
     let signals = reap(children);
-    assert_eq!(signals, [Some(9), Some(9), None, None, None], "{report}");
+    assert_eq!(signals, [Some(9), Some(9), Some(9), None, None], "{report}");
     assert_eq!(report.live, ["alive"]);
     assert_eq!(report.dead.len(), 1);
     assert_eq!(report.dead[0].run, "dead");
@@ -238,7 +238,7 @@ pub fn orphan() {
         report.dead[0]
             .undone
             .iter()
-            .all(|line| line.contains("(sleep) of n1")),
+            .all(|line| line.contains("(sleep) of n")),
         "{report}"
     );
     assert!(report.is_clean());
