@@ -198,13 +198,13 @@ pub fn network() {
             (
                 &NETWORK_DEGRADED,
                 "delay = \"50ms\"",
-                "6 open links with ",
+                "12 open links with ",
                 "should have a higher latency",
             ),
             (
                 &NETWORK_DEGRADED,
                 "loss = \"100%\"\nconnections = \"new\"\nway = \"out\"",
-                "6 open links with ",
+                "12 open links with ",
                 "should deliver no packets",
             ),
             (
@@ -222,10 +222,9 @@ pub fn network() {
         }
         let cut = fault(&PARTITION_ONE, Target::Leader, 300);
         holds(&fixture, cut, async {}).await;
-        // With containers, client traffic does not pass through the switch.
-        let of_clients = planned(&NETWORK_HOLD, "with = \"clients\"", LONG);
-        let reason = never(&fixture, of_clients).await;
-        assert!(reason.contains("from n2 to the clients"), "{reason}");
+        let of_clients = planned(&NETWORK_HOLD, "with = \"clients\"", 300);
+        let seen = holds(&fixture, of_clients, async {}).await;
+        assert!(seen.contains("arrived in order"), "{seen}");
         fixture.end().await;
     });
 }
