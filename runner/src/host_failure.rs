@@ -1,17 +1,20 @@
 //! Detects the failures of the host that would otherwise be blamed on the store. The run then ends without a verdict.
 
-use std::fs;
+use std::fs::{self, File};
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::statvfs::statvfs;
 use tokio::sync::SetOnce;
 
 /// Below this much free space, a write of the store may fail. etcd's Raft library allocates 64 MB at once.
 pub const FREE_BYTES_MIN: u64 = 64 << 20;
 const FREE_INODES_MIN: u64 = 100;
+const FREE_DESCRIPTORS_MIN: u64 = 32;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A failure of the host or of keyquake's own services.
@@ -42,6 +45,29 @@ pub fn check_space(dir: &Path) -> Result<(), HostFailure> {
     )))
 }
 
+/// Raises the limit on open files as far as the user may. This process opens every file on the disks that it serves, so
+/// a few concurrent runs exceed the usual soft limit of 1,024.
+pub(crate) fn raise_file_limit() {
+    if let Ok((_, hard)) = getrlimit(Resource::RLIMIT_NOFILE) {
+        // If this fails, `check_descriptors` reports the consequence.
+        let _ = setrlimit(Resource::RLIMIT_NOFILE, hard, hard);
+    }
+}
+
+/// Fails if this process can open few more files. A node would see that as an error of its disk.
+fn check_descriptors() -> Result<(), HostFailure> {
+    let limit = getrlimit(Resource::RLIMIT_NOFILE).map_or(u64::MAX, |(soft, _)| soft);
+    // A new descriptor has the lowest free number.
+    let used = File::open("/dev/null").map_or(limit, |file| file.as_raw_fd().unsigned_abs().into());
+    if limit.saturating_sub(used) >= FREE_DESCRIPTORS_MIN {
+        return Ok(());
+    }
+    Err(HostFailure(format!(
+        "keyquake has reached its limit of {limit} open files, which is not a bug in the store; raise the hard limit \
+         (ulimit -Hn), or run fewer trials in parallel"
+    )))
+}
+
 /// Watches the disk that holds a run directory, and the files that keyquake has created in it.
 pub(crate) struct HostWatch {
     dir: PathBuf,
@@ -65,7 +91,8 @@ impl HostWatch {
 
     /// Checks the host now, and returns the first failure so far.
     pub fn failure(&self) -> Option<HostFailure> {
-        if let Err(failure) = check_space(&self.dir).and_then(|()| self.check_modes()) {
+        let checked = check_space(&self.dir).and_then(|()| check_descriptors());
+        if let Err(failure) = checked.and_then(|()| self.check_modes()) {
             let _ = self.slot.set(failure);
         }
         self.slot.get().cloned()

@@ -209,6 +209,7 @@ fn on_own_thread(plan: &Plan, options: &RunOptions) -> anyhow::Result<RecordedRu
         is_elsewhere: false,
         ..options.host()
     };
+    host_failure::raise_file_limit();
     let builds = RunBuilds::check(plan, options, &host)?;
     keyquake_systems::trust::remember(plan.cluster.system);
     let network = match plan.cluster.runtime {

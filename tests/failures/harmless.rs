@@ -41,6 +41,8 @@ pub enum Condition {
     KeyquakeIsTerminated,
     /// Another job removes everything from the host's temporary directory.
     TemporaryFilesVanish,
+    /// The soft limit on open files is low.
+    FewOpenFiles,
     /// The store exits with code 143 after SIGTERM, as a JVM does.
     ExitsWith143,
     /// The store does not implement `XADD`.
@@ -97,6 +99,7 @@ impl Condition {
                 ],
                 &[0, 3],
             ),
+            Self::FewOpenFiles => (["ulimit -Sn 100", ":", ":"], &[0, 3]),
             Self::ExitsWith143 => (
                 [
                     r#"mv store real; printf '#!/bin/sh\ntrap "wait; exit 143" TERM\n"%s" "$@" &\nwait $!\n' "$PWD/real" >store; chmod +x store"#,
