@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 
 use elle_rs::history::file::{Writer, load};
-use elle_rs::history::{Event, FaultStep};
+use elle_rs::history::{Event, FaultStep, Phase};
 use keyquake_test_support::{Scene, recorded};
 use serde_json::{Value, json};
 
@@ -71,4 +71,21 @@ fn each_exit_is_reported_and_a_minority_need_not_serve() {
     assert_eq!(field(&restarts, "node"), ["n1", "n2"]);
     assert_eq!(field(&restarts, "said"), ["no key", "no log"]);
     assert!(members.is_empty());
+}
+
+#[test]
+fn the_outages_of_a_killed_run_are_inconclusive() {
+    let scene = Scene::new();
+    let run = recorded::unpack("two-outages", &scene.dir.path().join("runs"));
+    let (events, _) = load(&run.join("history.kqh")).unwrap();
+    let mut writer = Writer::new(File::create(run.join("history.kqh")).unwrap()).unwrap();
+    let is_main = |event: &&Event| !matches!(event, Event::Phase(one) if one.phase == Phase::Final);
+    for event in events.iter().take_while(is_main) {
+        writer.append(event).unwrap();
+    }
+    writer.finish().unwrap();
+    fs::remove_dir_all(run.join("evidence")).unwrap();
+    let output = scene.run(&["check", "latest", "--json"]);
+    assert_eq!(output.code, 3);
+    assert!(output.stdout.contains("before it recorded the host's load"));
 }

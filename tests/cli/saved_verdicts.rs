@@ -106,3 +106,27 @@ fn a_campaign_deletes_only_the_data_of_trials() {
         [true, false]
     );
 }
+
+#[test]
+fn accepting_a_finding_never_writes_into_the_existing_file() {
+    let scene = Scene::new();
+    recorded::unpack("stale-read", &scene.dir.path().join("runs"));
+    let known = scene.file("known.toml", "format = 1\n");
+    let before = scene.dir.path().join("before.toml");
+    fs::hard_link(&known, &before).unwrap();
+    assert_eq!(
+        scene
+            .run(&[
+                "findings",
+                "accept",
+                "--all",
+                "--reason=old",
+                "--known",
+                &known
+            ])
+            .code,
+        0
+    );
+    assert!(fs::read_to_string(known).unwrap().contains("extent = "));
+    assert_eq!(fs::read_to_string(before).unwrap(), "format = 1\n");
+}

@@ -87,6 +87,28 @@ fn a_single_etcd_keeps_its_keys_and_notifies_watchers() {
     }
 }
 
+#[test]
+fn etcd_gets_a_variable_under_the_name_that_its_release_knows() {
+    require_binary("etcd");
+    let scene = Scene::new();
+    let cluster = "cluster = { system = 'etcd', variant = 'small-batches', nodes = 1 }";
+    scene.file(
+        "plan.toml",
+        format!(
+            "format = 1\nseed = 1\ntime = '1s'\n{cluster}\nworkloads = [{{ name = 'register' }}]"
+        ),
+    );
+    scene.run(&["run", "--plan", "plan.toml"]);
+    let log = fs::read_to_string(scene.run_dir().join("logs/n1.log")).expect("a log");
+    let mut lines = log
+        .lines()
+        .filter(|line| line.contains("COMPACTION_BATCH_LIMIT"));
+    assert!(
+        lines.any(|line| line.contains("recognized and used")),
+        "{log}"
+    );
+}
+
 const RAFT_STEPS: &str = r#"
 format = 1
 seed = 1

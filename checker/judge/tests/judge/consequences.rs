@@ -1,6 +1,6 @@
 //! Anomalies that clients observe during an operator step are attributed to that step.
 
-use elle_rs::history::{Event, FaultStep, Kind};
+use elle_rs::history::{Event, FaultStep, Kind, Phase};
 use keyquake_judge::{Expectations, Promises, Verdict};
 use keyquake_record::StepSubject;
 
@@ -172,4 +172,12 @@ fn a_stale_read_from_a_halted_member_is_attributed_to_the_halt() {
         on(&halted(1, false).check(), "LIN").verdict,
         Verdict::Violated
     );
+}
+
+#[test]
+fn a_lost_write_is_not_attributed_to_a_halt() {
+    let mut history = halted(2, false);
+    let result = history.phase(Phase::Final).ok(read(1, Some(10))).check();
+    assert_violated(&result, "DUR", &["lost-write"]);
+    assert_valid(&result, HALT);
 }

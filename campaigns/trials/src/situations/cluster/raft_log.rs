@@ -131,3 +131,29 @@ fn has_snapshot(dir: &Path, patterns: &RaftLog) -> bool {
                     .is_some_and(matches)
         })
 }
+
+#[cfg(test)]
+mod tests {
+    use keyquake_record::NodeStart;
+
+    use super::*;
+
+    #[test]
+    fn a_sent_snapshot_goes_to_the_node_that_was_last_restarted() {
+        let start = |(node, from_ns)| NodeStart {
+            node,
+            from_ns,
+            ..NodeStart::default()
+        };
+        let index = EvidenceIndex {
+            starts: [(0, 1), (2, 20), (1, 40)].map(start).into(),
+            ..EvidenceIndex::default()
+        };
+        let timeline = Timeline {
+            main_ns: Some(10),
+            ..Timeline::default()
+        };
+        let lagging = [15, 30, 50].map(|time_ns| lagging_node(&index, &timeline, time_ns));
+        assert_eq!(lagging, [None, Some(2), Some(1)]);
+    }
+}
