@@ -75,7 +75,7 @@ pub async fn drive(environment: &mut Environment) -> anyhow::Result<()> {
     let (token, stop_run) = (environment.stop.clone(), stop.clone());
     let (kms_error, recorder) = (environment.kms_error.clone(), environment.recorder.clone());
     let (host, is_up) = (environment.host.clone(), Arc::new(SetOnce::new()));
-    // A failure during startup ends it with an error, so there is no need to interrupt the starts of other nodes.
+    // Startup returns its own failures as errors, so there is no need to interrupt the starts of other nodes.
     let host_failure = {
         let is_up = is_up.clone();
         async move {

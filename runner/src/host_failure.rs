@@ -11,7 +11,7 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::statvfs::statvfs;
 use tokio::sync::SetOnce;
 
-/// Below this much free space, a write of the store may fail. etcd's Raft library allocates 64 MB at once.
+/// Below this much free space, a write of the store may fail. etcd's Raft library allocates files of 64 MB.
 pub const FREE_BYTES_MIN: u64 = 64 << 20;
 const FREE_INODES_MIN: u64 = 100;
 const FREE_DESCRIPTORS_MIN: u64 = 32;

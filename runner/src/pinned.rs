@@ -1,6 +1,6 @@
 //! Keeps a private copy of each binary, so that rebuilding or removing it does not change what the nodes run.
 //!
-//! A node starts from the original path for as long as that file is unchanged, because a program may look for files next
+//! A node starts from the original path for as long as that file is unchanged, because a binary may look for files next
 //! to itself. For the same reason, a script, an archive or a binary that loads libraries from `$ORIGIN` has no copy. A
 //! change to such a file makes the run fail, and the next run uses the new file.
 
@@ -133,7 +133,7 @@ impl PinnedBinaries {
     }
 
     /// Replaces the paths of changed files in a node's command line or environment. A copy is reached through a link in
-    /// `links` that has the original's name, because some programs behave according to their name.
+    /// `links` that has the original's name, because some binaries behave according to their name.
     pub(crate) fn relocate<'a>(
         &self,
         texts: impl Iterator<Item = &'a mut String>,

@@ -1,4 +1,4 @@
-//! The table of conditions that a CI host brings, or in which stores may differ. None of them may cause a finding.
+//! The table of conditions that occur on CI hosts, or in which stores may differ. None of them may cause a finding.
 
 use std::fs;
 use std::process::Command;
@@ -51,7 +51,7 @@ pub enum Condition {
 
 impl Condition {
     pub fn applies_to(self, store: Store) -> bool {
-        // Redis's replicas serve stale reads, and only it has commands that a store may lack.
+        // Redis's replicas serve stale reads, and only it has optional commands.
         (self == Self::LacksCommand) == (store == Store::Redis)
     }
 

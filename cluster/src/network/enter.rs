@@ -147,7 +147,7 @@ fn thread_count() -> usize {
 }
 
 fn check_single_thread() -> Result<(), EnterError> {
-    // The kernel still lists a thread for a moment after it has been joined.
+    // The kernel still lists a thread briefly after it has been joined.
     let deadline = Instant::now() + THREAD_EXIT;
     loop {
         match thread_count() {

@@ -174,7 +174,7 @@ impl NodeNetwork {
                 let ordered = tokio::task::spawn_blocking(move || control_clocks_of_others(order));
                 Ok(Response::Clocks(ordered.await??))
             }
-            // PID -1 stands for every process except this one, which means the node and all its children.
+            // PID -1 selects every process except this one, that is, the node and all its children.
             Request::Signal(number) => match kill(Pid::from_raw(-1), Signal::try_from(number)?) {
                 Ok(()) => Ok(Response::Signalled(true)),
                 Err(Errno::ESRCH) => Ok(Response::Signalled(false)),

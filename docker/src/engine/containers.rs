@@ -347,7 +347,7 @@ fn body(spec: &ContainerSpec, engine: EngineFacts) -> ContainerCreateBody {
         path_in_container: Some(path.clone()),
         cgroup_permissions: Some("rw".to_owned()),
     });
-    // SELinux would deny access to the run directory, which lacks the container label.
+    // SELinux would deny access to the run directory, which has no container label.
     let mut security = Vec::from_iter(engine.selinux.then(|| "label=disable".to_owned()));
     if spec.is_unconfined {
         security.extend(["apparmor=unconfined", "seccomp=unconfined"].map(str::to_owned));

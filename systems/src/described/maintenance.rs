@@ -220,7 +220,7 @@ fn shortened(response: String) -> String {
 #[async_trait]
 impl Maintenance for FileMaintenance {
     fn has_keys(&self) -> bool {
-        // A store that is never told its previous key could not read its data after a rotation.
+        // A store that never receives its previous key could not read its data after a rotation.
         let template = self.file.key_template();
         template.is_some_and(|text| text.contains("{previous-key}")) || self.rotates_online()
     }

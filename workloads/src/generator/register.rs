@@ -130,7 +130,7 @@ impl Register {
     }
 
     /// Returns a write to a new key, if one is due. The other keys are soon overwritten, which would make lost data look
-    /// like a stale read. These writes become rarer as the run goes on, so that the final reads stay short.
+    /// like a stale read. These writes become rarer later in the run, so that the final reads stay short.
     fn next_once(&mut self) -> Option<Action> {
         let (key, value) = (self.next_key, self.next_value);
         if value < self.next_written_once {

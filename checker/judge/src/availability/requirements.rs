@@ -92,7 +92,7 @@ impl Period {
 }
 
 impl Requirements {
-    /// Returns whether an error only says that the store lacks a command that it need not have.
+    /// Returns whether an error only reports that an optional command is missing.
     pub fn is_optional(&self, error: Option<&str>) -> bool {
         self.has_optional_commands && error.and_then(class) == Some(UNSUPPORTED_CLASS)
     }
