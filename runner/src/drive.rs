@@ -137,7 +137,7 @@ async fn phases(
     let requests = evidence.as_ref().map(Evidence::requests);
     let running = Arc::new(RunningCluster::new(environment, cluster, requests));
     let delays = DelayWatch::start(running.clone());
-    let mut exits = ExitWatch::start(running.clone()).await;
+    let exits = ExitWatch::start(running.clone()).await;
     ensure!(
         running.place_leaders(running.plan.cluster.leaders).await,
         "failed to move the Raft group leaders to their assigned nodes; see the node logs"
@@ -190,9 +190,6 @@ async fn phases(
         None => FINAL_READS_TIMEOUT,
     };
     environment.info.ended_early = early.cause().or(found);
-    // A node that is still down has either been reported or has a reason, such as a fault that could not be healed, and
-    // may exit again for that reason.
-    exits.ignore_later_starts();
     repair(environment, &running).await?;
     // Move all Raft group leaders to one node, because a store may otherwise reject the final reads. A timeout is
     // ignored, since the reads themselves reveal a group that has no leader.
@@ -388,19 +385,13 @@ async fn repair(environment: &Environment, running: &RunningCluster) -> anyhow::
         if rollout.is_outside(spec.index) || running.active.is_damaged(spec.index) {
             continue;
         }
-        if !cluster.status(spec.index).is_up() {
-            let now = cluster.spec(spec.index).await?;
-            let operator = running.operator.as_ref();
-            let setup = operator.and_then(|operator| operator.setup(&now).ok());
-            if setup.is_some_and(|setup| !rollout.would_serve(spec.index, setup)) {
-                let text = format!(
-                    "not restarting {}, because it would either refuse to start or halt again",
-                    spec.id
-                );
-                running.observer.note(&text);
-                continue;
-            }
-            cluster.start(spec.index).await?;
+        if !cluster.status(spec.index).is_up() && !running.restart_finally(spec.index).await? {
+            let text = format!(
+                "not restarting {}, because it would either refuse to start or halt again",
+                spec.id
+            );
+            running.observer.note(&text);
+            continue;
         }
         // A warning is enough, because the final reads and the availability check (AVAIL) detect a node that does not
         // recover.

@@ -25,7 +25,7 @@ use super::error::{RunError, RunErrorKind};
 use super::exit_reason::{exit_log, of_exit};
 use super::host_failure::{FailureSlot, HostWatch};
 use super::info::{binaries, run_info};
-use super::node_start::NodeStarts;
+use super::node_start::{NodeStarts, tidy_scratch};
 use super::rehearsal::prepare_nodes;
 use super::run_builds::RunBuilds;
 use super::start_failure::StartFailure;
@@ -365,7 +365,7 @@ impl Environment {
             Some(_) => Ok(()),
             None => self.journal.kill_daemons(),
         };
-        self.starts.tidy(&self.specs);
+        tidy_scratch(self.folder.path());
         // The disks of containers are unmounted by a container, so they go first.
         let disks_cleared = match &self.disks {
             Some(disks) => disks::clear(disks, &self.journal).await,

@@ -32,6 +32,12 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(180);
 const GO_PANIC: Ending = Ending::Code(2);
 const SEGFAULT: Ending = Ending::Signal(11);
 
+/// An exit that no fault or step explains.
+struct NodeExit {
+    /// The reason according to the node's log.
+    reason: Option<ExitReason>,
+}
+
 /// A node that has stopped serving although its process is still running.
 struct NodeStall {
     /// A description of the stall, which is reported in place of an exit status. It is part of finding IDs, so never
@@ -47,7 +53,7 @@ struct NodeStall {
 ///
 /// Each process has its own task, so an exit is not missed even if the node has restarted by the time that task runs.
 pub struct ExitWatch {
-    subscription: Option<UnboundedSender<(u16, ProcessExit)>>,
+    subscription: UnboundedSender<(u16, ProcessExit)>,
     finished: watch::Sender<bool>,
     task: JoinSet<()>,
 }
@@ -72,20 +78,15 @@ impl ExitWatch {
             watches.join_all().await;
         });
         Self {
-            subscription: Some(subscription),
+            subscription,
             finished,
             task,
         }
     }
 
-    /// Ignores the processes that start from now on. Those that have already started are still watched.
-    pub fn ignore_later_starts(&mut self) {
-        self.subscription = None;
-    }
-
     /// Stops watching, and waits until all exits so far are in the history.
-    pub async fn finish(mut self) {
-        self.ignore_later_starts();
+    pub async fn finish(self) {
+        drop(self.subscription);
         self.finished.send_replace(true);
         self.task.join_all().await;
     }
@@ -101,6 +102,15 @@ impl RunningCluster {
     ) {
         let finished = async { drop(is_finished.wait_for(|finished| *finished).await) };
         let (pid, mut stall) = (exit.pid, None);
+        let restart = self.final_restarts.of(node);
+        let report = |how: &str, exit_status, reason: Option<ExitReason>| {
+            if restart
+                .as_ref()
+                .is_none_or(|restart| !restart.explains(reason.as_ref()))
+            {
+                self.report_exit(node, how, exit_status, reason);
+            }
+        };
         let exit_status = tokio::select! {
             biased;
             exit_status = exit.wait() => Some(exit_status),
@@ -112,20 +122,25 @@ impl RunningCluster {
             () = finished => None,
         };
         if let Some(exit_status) = exit_status
-            && self.check_exit(node, pid, exit_status).await
+            && let Some(failure) = self.check_exit(node, pid, exit_status).await
         {
-            return;
+            return report(&exit_status.to_string(), Some(exit_status), failure.reason);
         }
         // A halt also counts if a fault or step has terminated the process since.
         if let Some(stall) = stall
             && !self.is_accounted_for(stall.unexplained).await
         {
-            self.report_exit(node, stall.how, None, stall.reason);
+            report(stall.how, None, stall.reason);
         }
     }
 
-    /// Reports an exit, unless a fault or an operator step explains it. Returns whether it did.
-    async fn check_exit(&self, node: u16, pid: Option<u32>, exit_status: Ending) -> bool {
+    /// Returns `None` if a fault or an operator step explains an exit.
+    async fn check_exit(
+        &self,
+        node: u16,
+        pid: Option<u32>,
+        exit_status: Ending,
+    ) -> Option<NodeExit> {
         let is_caused = |ending| {
             self.was_stopped(pid) && is_shutdown_exit(ending) || self.fault_explains(node, ending)
         };
@@ -134,7 +149,7 @@ impl RunningCluster {
         // both, so only the log distinguishes them.
         let may_hide_segfault = exit_status == GO_PANIC && !is_caused(SEGFAULT);
         if is_by_fault && !may_hide_segfault {
-            return false;
+            return None;
         }
         let unexplained = self.unexplained_exit(node);
         // Read the log first, because a later process may exit with the same status.
@@ -142,11 +157,10 @@ impl RunningCluster {
         if is_by_fault && !log.as_ref().is_some_and(|log| is_go_segfault(&log.text))
             || self.is_accounted_for(unexplained).await
         {
-            return false;
+            return None;
         }
         let reason = log.and_then(|log| exit_reason::of_exit(self.operator.as_deref(), &log));
-        self.report_exit(node, &exit_status.to_string(), Some(exit_status), reason);
-        true
+        Some(NodeExit { reason })
     }
 
     fn was_stopped(&self, pid: Option<u32>) -> bool {

@@ -25,17 +25,23 @@ pub struct HostFailure(pub(crate) String);
 /// The first failure of a run.
 pub(crate) type FailureSlot = Arc<SetOnce<HostFailure>>;
 
+/// Returns the space that this user has on the file system of a directory, or `None` if it has no known limit.
+pub fn free_bytes(dir: &Path) -> Option<u64> {
+    let disk = statvfs(dir).ok().filter(|disk| disk.blocks() > 0)?;
+    Some(disk.blocks_available().saturating_mul(disk.fragment_size()))
+}
+
+fn free_inodes(dir: &Path) -> Option<u64> {
+    let disk = statvfs(dir).ok().filter(|disk| disk.files() > 0)?;
+    Some(disk.files_available())
+}
+
 /// Fails if the file system of a directory is too full for a run.
 pub fn check_space(dir: &Path) -> Result<(), HostFailure> {
-    // Some file systems have no limits, and report zero blocks or inodes in total.
-    let Ok(disk) = statvfs(dir) else {
-        return Ok(());
-    };
-    let free = disk.blocks_available().saturating_mul(disk.fragment_size());
-    let lack = if disk.blocks() > 0 && free < FREE_BYTES_MIN {
-        format!("{} MiB", free >> 20)
-    } else if disk.files() > 0 && disk.files_available() < FREE_INODES_MIN {
-        format!("{} inodes", disk.files_available())
+    let lack = if let Some(bytes @ ..FREE_BYTES_MIN) = free_bytes(dir) {
+        format!("{} MiB", bytes >> 20)
+    } else if let Some(inodes @ ..FREE_INODES_MIN) = free_inodes(dir) {
+        format!("{inodes} inodes")
     } else {
         return Ok(());
     };

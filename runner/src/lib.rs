@@ -16,6 +16,7 @@ mod evidence;
 pub mod exact;
 mod exit_reason;
 mod exits;
+mod final_restarts;
 mod groups;
 mod host_failure;
 mod host_support;
@@ -53,7 +54,7 @@ use self::environment::Environment;
 pub(crate) use self::environment::RecordedRun;
 pub use self::error::{RunError, RunErrorKind, with_causes, with_relative_paths};
 pub use self::exact::ExactRuns;
-pub use self::host_failure::{FREE_BYTES_MIN, check_space};
+pub use self::host_failure::{FREE_BYTES_MIN, check_space, free_bytes};
 pub use self::host_support::{HostSupport, MissingNeed};
 pub(crate) use self::info::binary_args;
 pub use self::info::host;
@@ -183,8 +184,12 @@ fn check(plan: &Plan, recorded: RecordedRun) -> anyhow::Result<JudgedRun> {
 /// Returns an error if the heal journals can't be read.
 pub fn heal(results: &Path) -> anyhow::Result<HealReport> {
     let journals = journal_dir(results);
-    keyquake_cluster::heal(&journals, &[&ContainerUndoer])
-        .with_context(|| format!("failed to read the heal journals in {}", journals.display()))
+    let report = keyquake_cluster::heal(&journals, &[&ContainerUndoer])
+        .with_context(|| format!("failed to read the heal journals in {}", journals.display()))?;
+    for healed in &report.dead {
+        node_start::tidy_scratch(&results.join(&healed.run));
+    }
+    Ok(report)
 }
 
 /// Removes the containers that a killed keyquake had created to test the Docker engine, if there is one. They belong

@@ -53,32 +53,24 @@ pub fn spellings(plan: &Plan, all: &[NodeSpec], programs: &Programs) -> Spelling
     spellings
 }
 
-impl NodeStarts {
-    fn scratch(&self, node: &str) -> PathBuf {
-        self.run_dir.join(SCRATCH).join(node)
-    }
-
-    /// Removes keyquake's links from the scratch directories, and those that are then empty.
-    pub fn tidy(&self, nodes: &[NodeSpec]) {
-        for scratch in nodes.iter().map(|node| self.scratch(&node.id)) {
-            let dirs = [fs::read_dir(&scratch), fs::read_dir(scratch.join(WORKING))];
-            for link in dirs
-                .into_iter()
-                .flatten()
-                .flatten()
-                .flatten()
-                .map(|entry| entry.path())
-            {
-                if link.is_symlink() {
-                    let _ = fs::remove_file(link);
-                }
-            }
-            for dir in [scratch.join(WORKING), scratch.join(TEMPORARY), scratch] {
-                let _ = fs::remove_dir(dir);
+/// Removes keyquake's links from the scratch directories of a run, and those that are then empty.
+pub fn tidy_scratch(run_dir: &Path) {
+    let entries = |dir: &Path| {
+        let entries = fs::read_dir(dir).into_iter().flatten().flatten();
+        entries.map(|entry| entry.path())
+    };
+    let root = run_dir.join(SCRATCH);
+    for scratch in entries(&root).filter(|dir| !dir.is_symlink()) {
+        for dir in [scratch.clone(), scratch.join(WORKING)] {
+            for link in entries(&dir).filter(|path| path.is_symlink()) {
+                let _ = fs::remove_file(link);
             }
         }
-        let _ = fs::remove_dir(self.run_dir.join(SCRATCH));
+        for dir in [scratch.join(WORKING), scratch.join(TEMPORARY), scratch] {
+            let _ = fs::remove_dir(dir);
+        }
     }
+    let _ = fs::remove_dir(root);
 }
 
 /// Creates a working directory in which relative paths to the entries of keyquake's own still resolve.
@@ -100,7 +92,8 @@ fn create_working_dir(dir: &Path) -> io::Result<()> {
 
 impl StartHook for NodeStarts {
     fn prepare(&self, spec: &mut NodeSpec) -> io::Result<()> {
-        let (scratch, launch) = (self.scratch(&spec.id), &mut spec.launch);
+        let scratch = self.run_dir.join(SCRATCH).join(&spec.id);
+        let launch = &mut spec.launch;
         let temporary = scratch.join(TEMPORARY);
         fs::create_dir_all(&temporary)?;
         if launch.env.iter().all(|(name, _)| name != "TMPDIR") {

@@ -25,6 +25,7 @@ use tokio::sync::watch;
 use super::environment::Environment;
 use super::error::with_relative_paths;
 use super::evidence::Requests;
+use super::final_restarts::FinalRestarts;
 use super::progress::ProgressLog;
 use super::releases::RecordedReleases;
 use super::starts::StartWatch;
@@ -44,6 +45,7 @@ pub struct RunningCluster {
     pub observer: Arc<dyn Observer>,
     pub leader: Arc<LeaderWatch>,
     pub starts: Arc<StartWatch>,
+    pub final_restarts: FinalRestarts,
     pub rollout: Rollout,
     pub active: ActiveFaults,
     pub progress: ProgressLog,
@@ -87,6 +89,7 @@ impl RunningCluster {
             recorder: environment.recorder.clone(),
             history: environment.folder.history(),
             observer: environment.observer.clone(),
+            final_restarts: FinalRestarts::default(),
             rollout: rollout(environment),
             active: environment.active.clone(),
             progress: ProgressLog::new(environment),

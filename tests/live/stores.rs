@@ -337,6 +337,18 @@ fn a_failed_restart_of_redis_quotes_its_error() {
         .find(|one| one["anomaly"] == "failed-restart")
         .unwrap();
     assert_eq!(failed["said"], "fatal: stale lock");
+    assert_eq!(restart["findings"].as_array().unwrap().len(), 1);
+}
+
+#[test]
+fn a_new_error_at_the_final_restart_of_redis_is_reported() {
+    let script = "mkdir $3/lock 2>/dev/null && exec redis; \
+        mkdir $3/journal 2>/dev/null && echo 'fatal: stale lock' >&2 || echo 'fatal: bad journal' >&2; exit 1";
+    let causes = run_script(script, "kill")["causes"].to_string();
+    assert!(
+        causes.contains("stale lock") && causes.contains("bad journal"),
+        "{causes}"
+    );
 }
 
 #[test]

@@ -9,10 +9,9 @@ use anyhow::Context;
 use keyquake_plan::Plan;
 use keyquake_plan::untried::NONE;
 use keyquake_results::counted;
-use keyquake_runner::MissingNeed;
+use keyquake_runner::{MissingNeed, free_bytes};
 use keyquake_trials::plan_features::features;
 use keyquake_trials::title::title;
-use nix::sys::statvfs::statvfs;
 use nix::unistd::{AccessFlags, access};
 use serde::Serialize;
 
@@ -96,11 +95,10 @@ impl DiskUse {
                 existing.display()
             )
         })?;
-        let disk = statvfs(existing).ok();
         Ok(DiskUse {
             of_trial: mean,
             keep: file.keep,
-            free: disk.map(|disk| disk.blocks_available().saturating_mul(disk.fragment_size())),
+            free: free_bytes(existing),
         })
     }
 }

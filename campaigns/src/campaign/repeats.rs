@@ -1,8 +1,9 @@
 //! Repeats a trial in isolation if host load may have affected it. The result of the repetition then replaces the
 //! original result.
 //!
-//! A trial that failed to run is never repeated. An outage that outlasts the workloads and the final wait for recovery needs no repetition. A campaign that is
-//! already violated repeats at most three trials per 45 others, and leaves the rest to the next campaign.
+//! A trial that failed to run is never repeated. An outage that outlasts the workloads and the final wait for recovery
+//! needs no repetition. A campaign that is already violated repeats at most three trials per 45 others, and leaves the
+//! rest to the next campaign.
 
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -9,14 +9,13 @@ use keyquake_check::{JudgedRun, StoredRun};
 use keyquake_findings::Signature;
 use keyquake_judge::Verdict;
 use keyquake_results::{RunDir, Runs, counted};
-use keyquake_runner::{FREE_BYTES_MIN, check_space, with_causes};
+use keyquake_runner::{FREE_BYTES_MIN, check_space, free_bytes, with_causes};
 use keyquake_systems::SystemName;
 use keyquake_trials::ledger::Ledger;
 use keyquake_trials::progress::{log, warn};
 use keyquake_trials::read::{read_finished, read_trial};
 use keyquake_trials::work_dir::{WorkDir, ledger_below};
 use keyquake_trials::{TRIAL_NOTE, TrialRecord};
-use nix::sys::statvfs::statvfs;
 
 use super::tracked::findings;
 
@@ -87,9 +86,7 @@ impl TrialStore {
             trial.data_bytes.filter(|_| note.exists())
         };
         let sizes = Vec::from_iter(self.trials().filter_map(own_bytes));
-        let free = statvfs(&self.results).map_or(u64::MAX, |disk| {
-            disk.blocks_available().saturating_mul(disk.fragment_size())
-        });
+        let free = free_bytes(&self.results).unwrap_or(u64::MAX);
         let wanted = sizes
             .iter()
             .max()

@@ -260,10 +260,13 @@ impl Journal {
     /// have exited.
     pub fn kill_daemons(&self) -> io::Result<()> {
         let kills = kill_marked(&self.marker, &Leaders::new(), |_| true)?;
-        if kills.failed.is_empty() {
-            return Ok(());
+        if !kills.failed.is_empty() {
+            return Err(io::Error::other(kills.failed.join("; ")));
         }
-        Err(io::Error::other(kills.failed.join("; ")))
+        // A start that was cancelled has left its entry open.
+        let mut inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
+        (inner.open).retain(|_, what| !matches!(what, Undo::Process { .. }));
+        Ok(())
     }
 
     fn unwritable(&self, source: io::Error) -> JournalError {

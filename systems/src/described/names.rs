@@ -7,10 +7,10 @@ use sha2::{Digest, Sha256};
 
 use super::file::StoreFile;
 use super::text::{Names, fill};
+use crate::own_binary::own_binary;
 
 /// The placeholder for the directory that the `envelopes` command reads.
 pub(super) const COPY: &str = "copy";
-use crate::own_binary::own_binary;
 
 /// The subdirectory of a run that contains the files written for the nodes.
 pub const FILES: &str = "files";

@@ -76,7 +76,7 @@ impl Rollout {
     }
 
     /// Records that a node is being started again.
-    pub(crate) fn started(&self, node: u16) {
+    pub fn started(&self, node: u16) {
         self.state().exited.remove(&node);
     }
 }

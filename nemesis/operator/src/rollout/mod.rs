@@ -285,6 +285,16 @@ impl Rollout {
 
     /// Checks whether a node that is down would start successfully with this release and these flags.
     pub fn would_serve(&self, node: u16, setup: Setup) -> bool {
+        !must_exit(&self.start_outcomes(node, setup))
+    }
+
+    /// Checks whether the rules allow such a start to fail.
+    pub fn may_fail_to_start(&self, node: u16, setup: Setup) -> bool {
+        let outcomes = self.start_outcomes(node, setup);
+        outcomes.iter().any(|outcome| *outcome != Outcome::Serves)
+    }
+
+    fn start_outcomes(&self, node: u16, setup: Setup) -> Vec<Outcome> {
         let step = Step::Start {
             node,
             setup,
@@ -292,8 +302,8 @@ impl Rollout {
             cloned: None,
             was_serving: false,
         };
-        self.rule(&step, &Expect::default())
-            .is_none_or(|rule| !must_exit(&rule.outcomes))
+        let rule = self.rule(&step, &Expect::default());
+        rule.map(|rule| rule.outcomes).unwrap_or_default()
     }
 
     /// Records that a node's disk was saved.

@@ -1,0 +1,69 @@
+//! Restarts the nodes that are down before the final reads, and decides which of their failures are new.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use keyquake_operator::ExitReason;
+
+use super::exit_reason;
+use super::running_cluster::RunningCluster;
+
+/// What is known about a node when it is restarted for the final reads.
+#[derive(Clone)]
+pub struct FinalRestart {
+    /// Why the node is down. That failure has been reported, or a fault or step accounts for it.
+    earlier: Option<ExitReason>,
+    /// Whether the rollout rules allow the start to fail.
+    may_fail: bool,
+}
+
+#[derive(Default)]
+pub struct FinalRestarts(Mutex<BTreeMap<u16, FinalRestart>>);
+
+impl FinalRestarts {
+    fn all(&self) -> MutexGuard<'_, BTreeMap<u16, FinalRestart>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn of(&self, node: u16) -> Option<FinalRestart> {
+        self.all().get(&node).cloned()
+    }
+}
+
+impl FinalRestart {
+    /// Returns whether a failure of the restarted node is allowed, or only repeats the earlier one.
+    pub fn explains(&self, reason: Option<&ExitReason>) -> bool {
+        let is_same = match (self.earlier.as_ref(), reason) {
+            (Some(old), Some(new)) if old.halted && new.halted => old.index == new.index,
+            (Some(old), Some(new)) => words(&old.line).eq(words(&new.line)),
+            (old, new) => old.is_none() && new.is_none(),
+        };
+        self.may_fail || is_same
+    }
+}
+
+/// Returns the words of a log line without its times, IDs and addresses.
+fn words(line: &str) -> impl Iterator<Item = &str> {
+    let all = line.split(|ch: char| !ch.is_alphanumeric());
+    all.filter(|word| !word.is_empty() && word.chars().all(char::is_alphabetic))
+}
+
+impl RunningCluster {
+    /// Starts a node that is down. Returns false if the rollout rules require that start to fail.
+    pub async fn restart_finally(&self, node: u16) -> anyhow::Result<bool> {
+        let (spec, operator) = (self.cluster.spec(node).await?, self.operator.as_deref());
+        let setup = operator.and_then(|operator| operator.setup(&spec).ok());
+        if setup.is_some_and(|setup| !self.rollout.would_serve(node, setup)) {
+            return Ok(false);
+        }
+        let exit_status = self.cluster.status(node).exit_status();
+        let restart = FinalRestart {
+            earlier: exit_reason::of_failure(operator, &spec, exit_status),
+            may_fail: setup.is_some_and(|setup| self.rollout.may_fail_to_start(node, setup)),
+        };
+        self.final_restarts.all().insert(node, restart);
+        self.rollout.started(node);
+        self.cluster.start(node).await?;
+        Ok(true)
+    }
+}
