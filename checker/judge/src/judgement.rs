@@ -71,7 +71,7 @@ impl Judgement {
     }
 
     /// Sets the overall verdict to the worst verdict of any invariant.
-    pub(crate) fn total(&mut self) {
+    pub fn total(&mut self) {
         let verdicts = self.invariants.iter().map(|one| one.verdict);
         self.verdict = verdicts.max().unwrap_or(Verdict::Inconclusive);
     }
@@ -103,7 +103,7 @@ impl fmt::Display for FindingName {
 }
 
 /// A finding of the run: the most likely cause of one or more violations.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RootCause {
     /// Verdicts written by earlier versions have no name.
     #[serde(flatten)]

@@ -43,6 +43,7 @@ mod late_reads;
 mod lifetime;
 mod linearizability;
 mod lost_elements;
+mod lost_transfers;
 mod lost_values;
 mod lost_writes;
 mod malformed_responses;

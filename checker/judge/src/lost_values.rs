@@ -71,14 +71,10 @@ pub(crate) fn lost_values(
 
 /// Returns the key of each step, whether it is a read, and the value after it.
 fn accesses(entry: &ObjectEntry) -> Vec<(Key, bool, Option<i64>)> {
-    let value = entry.value();
-    if let Some(key) = entry.key {
-        return vec![(key, entry.function == "read", value.as_i64())];
+    match entry.key {
+        Some(key) => vec![(key, entry.function == "read", entry.value().as_i64())],
+        None => entry.steps(),
     }
-    let steps = value.as_array().into_iter().flatten();
-    let access =
-        |step: &serde_json::Value| Some((step[1].as_u64()?, step[0] == "r", step[2].as_i64()));
-    steps.filter_map(access).collect()
 }
 
 impl KeyHistory {

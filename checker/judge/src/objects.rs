@@ -29,6 +29,7 @@ use crate::former_leader::{ExemptReads, may_explain, without_late_reads};
 use crate::groups::{self, KeyFilter, Recheck};
 use crate::judgement::WorkloadStats;
 use crate::lost_elements::lost_elements;
+use crate::lost_transfers::lost_transfers;
 use crate::lost_values::lost_values;
 use crate::malformed_responses::MalformedResponses;
 use crate::run::inconclusive;
@@ -240,6 +241,15 @@ impl ObjectHistory {
             verdict
                 .findings
                 .splice(..0, lost_elements(&self.path)?.into_iter().chain(lost));
+        }
+        if let (Some(total), Some(final_ns)) = (self.total, context.timeline.final_ns)
+            && let Some(lost) = lost_transfers(&self.path, total, final_ns)?
+        {
+            if verdict.verdict != Verdict::Violated {
+                "The final balances do not match the transfers".clone_into(&mut verdict.reason);
+            }
+            verdict.verdict = Verdict::Violated;
+            verdict.findings.insert(0, lost);
         }
         let wrong: Vec<_> = survey
             .duplicates

@@ -241,9 +241,6 @@ fn accesses(entry: &ObjectEntry) -> Vec<(Object, bool)> {
         let is_read = matches!(&*entry.function, "read" | "contains" | "size" | "receive");
         return vec![(entry.key.map_or(Object::Accounts, Object::Other), is_read)];
     }
-    let value = entry.value();
-    let steps = value.as_array().into_iter().flatten();
-    steps
-        .filter_map(|step| Some((Object::Other(step[1].as_u64()?), step[0] == "r")))
-        .collect()
+    let steps = entry.steps().into_iter();
+    Vec::from_iter(steps.map(|(key, is_read, _)| (Object::Other(key), is_read)))
 }

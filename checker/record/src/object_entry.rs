@@ -54,6 +54,13 @@ impl ObjectEntry {
         let line: Value = serde_json::from_str(&self.line).unwrap_or_default();
         line.get("value").cloned().unwrap_or_default()
     }
+
+    /// Returns the key of each step of a transaction, whether the step is a read, and its integer value.
+    pub fn steps(&self) -> Vec<(Key, bool, Option<i64>)> {
+        let value = self.value();
+        let step = |step: &Value| Some((step[1].as_u64()?, step[0] == "r", step[2].as_i64()));
+        Vec::from_iter(value.as_array().into_iter().flatten().filter_map(step))
+    }
 }
 
 fn kind<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Kind, D::Error> {

@@ -19,6 +19,5 @@ pub fn discount(judgement: &mut Judgement) {
                 ", but the host may have been overloaded. Repeat the run, and let it finish";
         }
     }
-    let verdicts = judgement.invariants.iter().map(|one| one.verdict);
-    judgement.verdict = verdicts.max().unwrap_or(judgement.verdict);
+    judgement.total();
 }
