@@ -22,6 +22,7 @@ pub use report::{
     Collected, Completion, Counts, InvariantLine, PlannedEffect, Report, ReportSources, STYLE,
     Summary, TimeChart, chart, counted, counterexample, describe_targets, document, fault_status,
     fault_targets, invariant_cells, junit_of_checks, node_name, seconds, verdict_badge,
+    worst_first,
 };
 pub use run_info::{
     BinaryInfo, EncryptionInfo, HostInfo, ImageInfo, KeyStep, NetworkInfo, NodeInfo, PhaseTiming,

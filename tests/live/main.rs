@@ -14,6 +14,7 @@ mod encrypted;
 mod evidence;
 mod exact;
 mod false_alarms;
+mod full_disk;
 mod gate;
 mod groups;
 mod inherited_settings;

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use keyquake_invariants::Invariant;
 use keyquake_judge::Verdict;
+use keyquake_results::worst_first;
 use keyquake_trials::engine::{FinishedTrial, NextTrial, Trial, TrialQueue, run_all};
 use keyquake_trials::may_be_load_induced;
 use keyquake_trials::planned::PlannedTrials;
@@ -133,11 +134,7 @@ impl TrialQueue for Sweep<'_> {
             .iter()
             .filter(|one| one.verdict == Verdict::Violated);
         point.broken = broken.map(|one| one.id.clone()).collect();
-        if let Some(worst) = check_result
-            .causes
-            .iter()
-            .min_by_key(|cause| cause.name.as_ref().map(|name| name.severity))
-        {
+        if let Some((_, worst)) = worst_first(check_result).next() {
             point.then.clone_from(&worst.explanation);
         }
         let anomalies = check_result.causes.iter().map(|cause| &*cause.anomaly);

@@ -116,6 +116,15 @@ mod tests {
     }
 
     #[test]
+    fn the_same_ranks_count_less_after_more_looks() {
+        let (candidate, previous) = ([50, 60, 70, 80], [10, 20, 30, 40]);
+        let odds = sequential_rank_odds(&candidate, &previous).unwrap();
+        // Each of the four looks could have been the one with these odds.
+        assert!((70.0 / 4.0..70.0 / 2.0).contains(&odds), "{odds}");
+        assert_eq!(sequential_rank_odds(&[50], &[10]), rank_odds(&[50], &[10]));
+    }
+
+    #[test]
     fn a_pair_of_equal_builds_is_not_expected_to_add_evidence() {
         for rate in (0..=20).map(|step| f64::from(step) / 20.0) {
             let chance = |extent| if extent == 1 { rate } else { 1.0 - rate };

@@ -409,6 +409,29 @@ fn every_fault_is_shaded() {
 }
 
 #[test]
+fn the_worst_cause_comes_first() {
+    let mut judgement = support::violated(vec![support::finding("exit", vec![], "n1 exited")]);
+    let cause = |(id, severity): (&str, _)| RootCause {
+        name: Some(FindingName {
+            id: id.to_owned(),
+            title: "A bug".to_owned(),
+            severity,
+        }),
+        ..RootCause::default()
+    };
+    let causes = [
+        ("F-mild", Severity::Availability),
+        ("F-lost", Severity::DataLoss),
+    ];
+    judgement.causes = causes.map(cause).into();
+    let events = support::one_operation().into_iter();
+    let report = Report::build(&support::run_info(1), &support::plan(), events, &judgement);
+    for text in [report.summary.to_string(), report.html] {
+        assert!(text.find("F-lost").unwrap() < text.find("F-mild").unwrap());
+    }
+}
+
+#[test]
 fn causes_precede_findings_and_quote_log() {
     let finding = support::finding("key-missing-here", vec![], "n4 has no sidecar");
     let mut judgement = support::violated(vec![finding]);

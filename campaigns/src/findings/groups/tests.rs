@@ -115,6 +115,17 @@ fn a_loss_is_no_conflict_if_the_replicas_diverge() {
 }
 
 #[test]
+fn writes_that_are_far_apart_are_no_conflict() {
+    let lost = found("lost DUR lost-append n1", |_| ());
+    for (is_sequential, groups) in [(false, 1), (true, 0)] {
+        let update = found("update LIN lost-update n1", |one| {
+            one.is_sequential = is_sequential
+        });
+        assert_eq!(grouped(&[&[&lost], &[&lost], &[&update]]).len(), groups);
+    }
+}
+
+#[test]
 fn leaks_on_a_single_node_have_one_cause() {
     let [database, snapshot, other] = [
         "database ENC-PLAIN clear-value n1",
