@@ -17,15 +17,19 @@ use crate::table::{known_findings, name, restarts};
 const SCRIPT: &str = r#"
 keyquake=$0
 before
-"$keyquake" run --binary ./store "$@" >&2 &
+"$keyquake" run --binary ./store "$@" >log 2>&1 &
 run=$!
-while kill -0 $run && ! find runs/*/history.kqh -size +8k 2>/dev/null | grep -q .; do sleep 0.1; done
+while kill -0 $run && ! grep -q op/s log; do sleep 0.1; done
 during
 wait $run
 echo $? >code
+cat log >&2
 after >&2
 "$keyquake" findings --json
 "#;
+
+/// elastickv's followers reject scripts, which is an outage of its own.
+const NO_SCRIPTS: &str = "--workload=register,append,deletion";
 
 #[derive(Clone, Copy, PartialEq, ValueEnum)]
 pub enum Condition {
@@ -44,6 +48,7 @@ pub enum Condition {
     /// The soft limit on open files is low.
     FewOpenFiles,
     /// The store exits with code 143 after SIGTERM, as a JVM does.
+    #[value(name = "exits-with-143")]
     ExitsWith143,
     /// The store does not implement `XADD`.
     LacksCommand,
@@ -60,19 +65,25 @@ impl Condition {
     }
 
     /// Returns the shell commands to run before, during and after the run, and the allowed exit codes.
-    fn row(self) -> ([&'static str; 3], &'static [i32]) {
+    fn row(self, store: Store) -> ([&'static str; 3], &'static [i32]) {
         match self {
             Self::DiskFills => (
                 [
                     "mkdir runs; mount -t tmpfs -o size=1g tmpfs runs",
-                    "cat /dev/zero >runs/other",
+                    "fallocate --length $(df --output=avail -B1 runs | awk 'END { print $1 - 2^25 }') runs/other; \
+                     cat /dev/zero >>runs/other",
                     "rm runs/other",
                 ],
                 &[4],
             ),
             Self::BinaryIsReplaced => (
                 [":", "rm store; sleep 3; cp /bin/false store", ":"],
-                &[0, 3],
+                // This build of Vault loads libraries relative to its path, so keyquake cannot run a copy.
+                if store == Store::Vault {
+                    &[0, 3, 4]
+                } else {
+                    &[0, 3]
+                },
             ),
             Self::PermissionsChange => (
                 [
@@ -80,17 +91,22 @@ impl Condition {
                     "chmod -R a+rX runs",
                     r#"chmod -R a+rX runs; "$keyquake" check --save runs/2*"#,
                 ],
-                &[4],
+                // Only a key file has permissions that this changes.
+                if self.options(store).is_empty() {
+                    &[0, 3]
+                } else {
+                    &[4]
+                },
             ),
             Self::KeyquakeIsKilled => (
                 [
                     ":",
-                    "sleep 5; kill -KILL $run",
+                    "kill -KILL $run",
                     r#""$keyquake" heal; "$keyquake" check --save runs/2*"#,
                 ],
                 &[137],
             ),
-            Self::KeyquakeIsTerminated => ([":", "sleep 5; kill $run", ":"], &[3]),
+            Self::KeyquakeIsTerminated => ([":", "kill $run", ":"], &[3]),
             Self::TemporaryFilesVanish => (
                 [
                     "mkdir tmp; export TMPDIR=$PWD/tmp",
@@ -124,9 +140,9 @@ impl Condition {
             (Self::LacksCommand, _) => {
                 &["--nodes=1", "--faults=none", "--workload=register,stream"]
             }
-            (Self::PermissionsChange, Store::Reference | Store::Elastickv) => {
-                &["--encryption=raft"]
-            }
+            (Self::PermissionsChange, Store::Reference) => &["--encryption=raft"],
+            (Self::PermissionsChange, Store::Elastickv) => &["--encryption=raft", NO_SCRIPTS],
+            (_, Store::Elastickv) => &[NO_SCRIPTS],
             _ => &[],
         }
     }
@@ -168,7 +184,7 @@ pub fn check(store: Store, condition: Condition) -> anyhow::Result<()> {
         .context("no seed has a suitable plan")?;
     fs::copy(store.binary()?, dir.join("store"))?;
 
-    let ([before, during, after], codes) = condition.row();
+    let ([before, during, after], codes) = condition.row(store);
     let script = format!(
         "before() {{ {before}; }}\nduring() {{ {during}; }}\nafter() {{ {after}; }}{SCRIPT}"
     );

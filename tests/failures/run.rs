@@ -1,7 +1,6 @@
 //! Runs keyquake with default options on a store behind the launcher, and summarizes the result.
 
 use std::fmt;
-use std::ops::Range;
 use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -19,8 +18,6 @@ use crate::table::{Failure, name};
 /// The environment variable that names a directory in which to keep the runs.
 const KEEP: &str = "KEYQUAKE_TEST_KEEP";
 const LAST_SEED: u64 = 500;
-/// When reads are stale in a run with a minor finding, from the first write.
-const MINOR: Range<Duration> = Duration::from_millis(1_000)..Duration::from_millis(1_300);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The options of a run, which a cell and its control have in common.
@@ -101,27 +98,20 @@ impl Run {
             binary: self.store.binary()?,
             nodes: self.plan.cluster.nodes,
             failure,
+            has_minor_finding: self.has_minor_finding,
         };
         let mut command = scene.keyquake(&["run", "--json", "--binary"]);
         command.arg(setup.install()?).args(&self.options);
         let running = thread::spawn(move || command.output());
         // The test keeps the time, because a proxy can be paused, restarted or given a wrong clock.
         let onset = failure.map_or(Duration::MAX, |failure| failure.onset(&self.plan));
-        let events = if self.has_minor_finding {
-            vec![
-                (MINOR.start, Event::MinorStart),
-                (MINOR.end, Event::MinorEnd),
-                (onset.max(MINOR.end), Event::Onset),
-            ]
-        } else {
-            vec![(onset, Event::Onset)]
-        };
         let mut started = None;
         while !running.is_finished() {
-            if setup.has(Event::FirstWrite) {
-                let elapsed = started.get_or_insert_with(Instant::now).elapsed();
-                let due = events.iter().filter(|(time, _)| *time <= elapsed);
-                due.for_each(|(_, event)| setup.record(*event));
+            if setup.has(Event::FirstWrite)
+                && started.get_or_insert_with(Instant::now).elapsed() >= onset
+                && !setup.awaits_minor_finding()
+            {
+                setup.record(Event::Onset);
             }
             thread::sleep(POLL_INTERVAL);
         }

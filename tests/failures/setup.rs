@@ -24,15 +24,15 @@ pub struct Setup {
     pub nodes: u16,
     /// `None` in a control run.
     pub failure: Option<Failure>,
+    pub has_minor_finding: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub enum Event {
     /// A proxy has received a write, so the workloads have started.
     FirstWrite,
-    /// Between these two events, reads miss all writes if the run is to have a minor finding.
-    MinorStart,
-    MinorEnd,
+    /// A proxy has caused the stale reads of the minor finding.
+    MinorFinding,
     /// The proxies must fail from now on.
     Onset,
     /// The failure has affected a request or a start.
@@ -66,6 +66,10 @@ impl Setup {
 
     pub fn has(&self, event: Event) -> bool {
         self.path(event).exists()
+    }
+
+    pub fn awaits_minor_finding(&self) -> bool {
+        self.has_minor_finding && !self.has(Event::MinorFinding)
     }
 
     fn path(&self, event: Event) -> PathBuf {

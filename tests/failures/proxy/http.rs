@@ -193,6 +193,10 @@ impl Request for Call {
         vec![&mut self.target, &mut self.body]
     }
 
+    fn body(response: &Buffered) -> &[u8] {
+        &response.body().0
+    }
+
     fn rejection(&self, message: &str) -> Buffered {
         if grpc_method(&self.head).is_some() {
             return tonic::Status::internal(message).into_http();

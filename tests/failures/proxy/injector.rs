@@ -1,6 +1,6 @@
 //! Applies a failure to the reads and writes of any protocol.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::fs::File;
 use std::io::Write;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,6 +13,10 @@ use crate::table::Failure;
 
 /// One in this many writes is dropped.
 const DROP_EVERY: u64 = 20;
+/// The number of stale reads that make up a minor finding.
+const STALE_READS: u64 = 10;
+/// The length of the random word in each value.
+const CANARY_BYTES: usize = 32;
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Kind {
@@ -29,6 +33,7 @@ pub trait Request {
 
     /// Returns the parts of the request that contain its keys and values.
     fn parts(&mut self) -> Vec<&mut [u8]>;
+    fn body(response: &Self::Response) -> &[u8];
     fn rejection(&self, message: &str) -> Self::Response;
     async fn forward(self) -> anyhow::Result<Self::Response>;
 
@@ -43,6 +48,9 @@ pub struct Injector<R> {
     node: &'static Node,
     leadership: &'static Leadership,
     writes: AtomicU64,
+    /// The reads that have returned a value, and how many of them have since missed it.
+    seen: Mutex<HashSet<Vec<u8>>>,
+    stale_reads: AtomicU64,
     /// The last response to each read before the node froze.
     frozen: Mutex<HashMap<Vec<u8>, R>>,
 }
@@ -58,6 +66,8 @@ impl<R: Clone> Injector<R> {
             node,
             leadership,
             writes: AtomicU64::new(1),
+            seen: Mutex::default(),
+            stale_reads: AtomicU64::new(1),
             frozen: Mutex::default(),
         })
     }
@@ -71,8 +81,8 @@ impl<R: Clone> Injector<R> {
         if is_write {
             self.setup.record(Event::FirstWrite);
         }
-        if !is_write && self.setup.has(Event::MinorStart) && !self.setup.has(Event::MinorEnd) {
-            rename_keys(&mut request);
+        if !is_write && self.setup.awaits_minor_finding() {
+            return self.read_stale(request).await;
         }
         let trigger = || self.setup.record(Event::Triggered);
         let is_active = self.setup.has(Event::Onset);
@@ -130,6 +140,23 @@ impl<R: Clone> Injector<R> {
             self.setup.record(Event::Triggered);
         }
         stops
+    }
+
+    /// Lets a read miss its value if the same read has returned one before. That is stale however slow the host is.
+    async fn read_stale<T: Request<Response = R>>(&self, mut request: T) -> anyhow::Result<R> {
+        let read = request.parts().concat();
+        if self.seen.lock().unwrap().contains(&read) {
+            rename_keys(&mut request);
+            if self.stale_reads.fetch_add(1, Ordering::Relaxed) == STALE_READS {
+                self.setup.record(Event::MinorFinding);
+            }
+        }
+        let response = request.forward().await?;
+        let mut words = T::body(&response).split(|byte| !byte.is_ascii_alphanumeric());
+        if words.any(|word| word.len() >= CANARY_BYTES) {
+            self.seen.lock().unwrap().insert(read);
+        }
+        Ok(response)
     }
 
     fn is_frozen(&self) -> bool {

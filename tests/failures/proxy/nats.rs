@@ -89,6 +89,10 @@ impl Request for Publication<'_> {
         vec![&mut self.frame.words[1], &mut self.frame.payload]
     }
 
+    fn body(response: &Frame) -> &[u8] {
+        &response.payload
+    }
+
     fn rejection(&self, message: &str) -> Frame {
         let body = json!({"error": {"code": 503, "description": message}}).to_string();
         let line = format!("MSG inbox 1 {}", body.len());

@@ -94,6 +94,10 @@ impl Request for Commands<'_> {
         self.frames.iter_mut().map(Vec::as_mut_slice).collect()
     }
 
+    fn body(response: &Vec<u8>) -> &[u8] {
+        response
+    }
+
     fn rejection(&self, message: &str) -> Vec<u8> {
         let before_exec = match self.frames.len().checked_sub(2) {
             Some(steps) => format!("+OK\r\n{}", "+QUEUED\r\n".repeat(steps)),
