@@ -34,12 +34,12 @@ mod slow {
     fn a_violated_point_quotes_its_violation() {
         let scene = Scene::new();
         let plan = "format = 1\nseed = 1\ntime = '5s'\nworkloads = [{ name = 'register' }]\n\
-                    cluster = { system = 'reference', nodes = 3, bugs = ['follower-drops-writes'] }";
+                    cluster = { system = 'reference', nodes = 3, bugs = ['epoch-restarts'] }";
         let (output, _) = until_first_crash(&scene, &["--plan", &scene.file("plan.toml", plan)]);
         assert_eq!(output.code, 1);
         let row = first_row(&output);
         assert!(
-            row.contains("CONV") && !row.contains("was restarted"),
+            row.contains("ENC-") && !row.contains("was restarted"),
             "{row}"
         );
     }

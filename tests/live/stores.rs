@@ -337,7 +337,8 @@ fn a_failed_restart_of_redis_quotes_its_error() {
         .find(|one| one["anomaly"] == "failed-restart")
         .unwrap();
     assert_eq!(failed["said"], "fatal: stale lock");
-    assert_eq!(restart["findings"].as_array().unwrap().len(), 1);
+    // The fault's restart is also an exit. The final restart repeats its error, and is not reported.
+    assert_eq!(restart["findings"].as_array().unwrap().len(), 2);
 }
 
 #[test]
