@@ -21,7 +21,9 @@ use super::disk_steps::write_disk_steps;
 use super::environment::Environment;
 use super::error::RunError;
 use super::evidence::{Evidence, without_keys};
+use super::exit_reason;
 use super::exits::ExitWatch;
+use super::final_restarts::FinalRestart;
 use super::groups::keep_leaders;
 use super::overtime::overtime;
 use super::probe::Probe;
@@ -385,7 +387,7 @@ async fn repair(environment: &Environment, running: &RunningCluster) -> anyhow::
         if rollout.is_outside(spec.index) || running.active.is_damaged(spec.index) {
             continue;
         }
-        if !cluster.status(spec.index).is_up() && !running.restart_finally(spec.index).await? {
+        if !cluster.status(spec.index).is_up() && !restart(running, spec.index).await? {
             let text = format!(
                 "not restarting {}, because it would either refuse to start or halt again",
                 spec.id
@@ -401,6 +403,24 @@ async fn repair(environment: &Environment, running: &RunningCluster) -> anyhow::
         }
     }
     Ok(())
+}
+
+/// Starts a node that is down. Returns false if the rollout rules require that start to fail.
+async fn restart(running: &RunningCluster, node: u16) -> anyhow::Result<bool> {
+    let (cluster, rollout) = (&running.cluster, &running.rollout);
+    let (spec, operator) = (cluster.spec(node).await?, running.operator.as_deref());
+    let setup = operator.and_then(|operator| operator.setup(&spec).ok());
+    if setup.is_some_and(|setup| !rollout.would_serve(node, setup)) {
+        return Ok(false);
+    }
+    let restart = FinalRestart {
+        earlier: exit_reason::of_failure(operator, &spec, cluster.status(node).exit_status()),
+        may_fail: setup.is_some_and(|setup| rollout.may_fail_to_start(node, setup)),
+    };
+    running.final_restarts.add(node, restart);
+    rollout.started(node);
+    cluster.start(node).await?;
+    Ok(true)
 }
 
 /// Warns if the nodes were starved of CPU time for more than a tenth of the run.

@@ -1,20 +1,17 @@
-//! Restarts the nodes that are down before the final reads, and decides which of their failures are new.
+//! Decides which failures are new, of the nodes that are restarted for the final reads.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use keyquake_operator::ExitReason;
 
-use super::exit_reason;
-use super::running_cluster::RunningCluster;
-
 /// What is known about a node when it is restarted for the final reads.
 #[derive(Clone)]
 pub struct FinalRestart {
     /// Why the node is down. That failure has been reported, or a fault or step accounts for it.
-    earlier: Option<ExitReason>,
+    pub earlier: Option<ExitReason>,
     /// Whether the rollout rules allow the start to fail.
-    may_fail: bool,
+    pub may_fail: bool,
 }
 
 #[derive(Default)]
@@ -23,6 +20,10 @@ pub struct FinalRestarts(Mutex<BTreeMap<u16, FinalRestart>>);
 impl FinalRestarts {
     fn all(&self) -> MutexGuard<'_, BTreeMap<u16, FinalRestart>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn add(&self, node: u16, restart: FinalRestart) {
+        self.all().insert(node, restart);
     }
 
     pub fn of(&self, node: u16) -> Option<FinalRestart> {
@@ -46,24 +47,4 @@ impl FinalRestart {
 fn words(line: &str) -> impl Iterator<Item = &str> {
     let all = line.split(|ch: char| !ch.is_alphanumeric());
     all.filter(|word| !word.is_empty() && word.chars().all(char::is_alphabetic))
-}
-
-impl RunningCluster {
-    /// Starts a node that is down. Returns false if the rollout rules require that start to fail.
-    pub async fn restart_finally(&self, node: u16) -> anyhow::Result<bool> {
-        let (spec, operator) = (self.cluster.spec(node).await?, self.operator.as_deref());
-        let setup = operator.and_then(|operator| operator.setup(&spec).ok());
-        if setup.is_some_and(|setup| !self.rollout.would_serve(node, setup)) {
-            return Ok(false);
-        }
-        let exit_status = self.cluster.status(node).exit_status();
-        let restart = FinalRestart {
-            earlier: exit_reason::of_failure(operator, &spec, exit_status),
-            may_fail: setup.is_some_and(|setup| self.rollout.may_fail_to_start(node, setup)),
-        };
-        self.final_restarts.all().insert(node, restart);
-        self.rollout.started(node);
-        self.cluster.start(node).await?;
-        Ok(true)
-    }
 }
