@@ -145,6 +145,12 @@ fn check_recording(name: &str) {
         // compacted.
         stored_verdict = stored_verdict.replace("ENC-RETIRE ", "ENC-ROTATE valid\nENC-RETIRE ");
     }
+    // The version that recorded this run did not check the final balances.
+    let has_lost_money = name == "lost-commit-aborted";
+    if has_lost_money {
+        let lost = r#"lost file="histories/0.jsonl" history="histories/0.jsonl" ops=[299]"#;
+        stored_verdict = stored_verdict.replace("OBJ valid", &format!("OBJ violated\n  {lost}"));
+    }
     let stored_findings = facts::of_findings(&findings(&scene));
     let stored_certificates = verify(&scene, &run);
 
@@ -159,7 +165,7 @@ fn check_recording(name: &str) {
         assert!(invariant["exercised"].is_u64(), "no count: {invariant}");
     }
     let current_findings = facts::of_findings(&result.findings);
-    if EARLIER_AVAIL.contains(&name) || known != result.verdict {
+    if EARLIER_AVAIL.contains(&name) || has_lost_money || known != result.verdict {
         for id in stored_findings
             .lines()
             .filter(|line| line.starts_with("F-"))
