@@ -21,7 +21,6 @@ pub mod monotonic;
 mod number_set;
 pub mod picture;
 mod proof;
-pub mod register;
 pub mod rmw;
 pub mod rw_register;
 mod sort;

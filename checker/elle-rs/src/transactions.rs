@@ -1,13 +1,12 @@
 //! Checks the transactions in a history file against a model and an isolation level.
 
 use std::fmt;
-use std::path::Path;
 use std::str::FromStr;
 
 use rustc_hash::FxHashSet;
 
 use crate::certificate::Certificate;
-use crate::history::stream::{Format, Reader, Torn, order};
+use crate::history::stream::{Reader, Torn, order};
 use crate::history::words::counted;
 use crate::levels::{Level, Ruled, nearest};
 use crate::proof::Subject;
@@ -154,42 +153,20 @@ impl Report {
     }
 }
 
-/// Checks a history file.
-pub fn check(
-    path: &Path,
-    format: Option<Format>,
-    model: Model,
-    level: Level,
-) -> Result<Report, TransactionsError> {
-    check_from(Reader::open(path, format)?, model, level)
-}
-
 /// Checks a history from a reader.
-pub fn check_from(reader: Reader, model: Model, level: Level) -> Result<Report, TransactionsError> {
-    check_with(reader, &Options::new(model, level))
-}
-
-/// Checks a history from a reader, with custom options.
 pub fn check_with(reader: Reader, options: &Options) -> Result<Report, TransactionsError> {
     check_in_mode(reader, options, None, Mode::Plain)
 }
 
-/// Like [`check_with`], but for `rw-register`, `rmw` and `long-fork` histories in which every register starts with the
-/// value `initial`, given in EDN or JSON. No transaction may write that value.
-pub fn check_holding(
-    reader: Reader,
-    options: &Options,
-    initial: &str,
-) -> Result<Report, TransactionsError> {
-    check_in_mode(reader, options, Some(initial), Mode::Plain)
-}
-
-/// Like [`check_with`], or [`check_holding`] if `initial` is given, but with further analysis for a human reader:
+/// Like [`check_with`], but with further analysis for a human reader:
 ///
 /// - If the level forbids them, the first findings are a `lost-append` or `stale-read` for each affected key, with the
 ///   two or three transactions that prove it. At other levels, a note describes one that is part of an anomaly.
 /// - A cycle of register transactions is named `G0` or `G1c` only if the weakest level that forbids it is violated.
 /// - A valid report is vacuous if no write took effect.
+///
+/// In `rw-register`, `rmw` and `long-fork` histories, every register starts with the value `initial`, if it is given in
+/// EDN or JSON. No transaction may write that value.
 pub fn diagnose(
     reader: Reader,
     options: &Options,

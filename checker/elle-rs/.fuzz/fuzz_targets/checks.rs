@@ -67,7 +67,7 @@ fuzz_target!(|bytes: &[u8]| {
         .expect("a model");
     let levels: Vec<Level> = Level::all().collect();
     let level = levels[*level as usize % levels.len()];
-    if let Ok(report) = transactions::check_from(reader, model, level)
+    if let Ok(report) = transactions::check_with(reader, &transactions::Options::new(model, level))
         && let Some(certificate) = report.certificate
     {
         let again = read().expect("the history was readable before");

@@ -41,16 +41,3 @@ pub use run::{RegisterReport, check_run};
 pub(crate) use search::search_with_states;
 pub use search::{Found, search};
 pub use values::{NIL, ValueId, Values};
-
-/// The former name of [`Op`].
-#[deprecated(note = "renamed to `Op`")]
-pub type Act = Op;
-/// The former name of [`Ops`].
-#[deprecated(note = "renamed to `Ops`")]
-pub type Acts = Ops;
-/// The former name of [`OpKind`].
-#[deprecated(note = "renamed to `OpKind`")]
-pub type Verb = OpKind;
-/// The former name of [`ValueId`].
-#[deprecated(note = "renamed to `ValueId`")]
-pub type Atom = ValueId;

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use elle_rs::history::stream::Reader;
-use elle_rs::{list_append, register};
+use elle_rs::{linear, list_append};
 
 use crate::common::events;
 
@@ -40,20 +40,23 @@ fn header(path: &Path, what: &str) -> String {
 fn registers() {
     for path in files("register") {
         let events = events::read(Reader::open(&path, None).unwrap());
-        let reports = register::check(&events).unwrap();
+        let reports = linear::check_run(&events, linear::Options::BUDGET).unwrap();
         let [report] = &reports[..] else {
             panic!("{} must have exactly one register", path.display());
         };
-        let verdict = match &report.outcome {
-            register::Outcome::Valid { witness } => {
-                assert_eq!(register::verify(&events, report.key, witness), Ok(()));
+        let verdict = match &report.part.outcome {
+            linear::Outcome::Valid { witness } => {
+                assert_eq!(
+                    crate::common::witness::verify(&events, report.key, witness),
+                    Ok(())
+                );
                 "valid".to_owned()
             }
-            register::Outcome::Violated { finding } => {
+            linear::Outcome::Violated { finding, .. } => {
                 println!("{}\n    {}", path.display(), finding.explanation);
                 finding.anomaly.clone()
             }
-            register::Outcome::Undecided { reason } => panic!("{}: {reason}", path.display()),
+            linear::Outcome::Undecided { reason } => panic!("{}: {reason}", path.display()),
         };
         assert_eq!(verdict, header(&path, "expect"), "{}", path.display());
     }

@@ -3,3 +3,4 @@
 pub mod events;
 pub mod rounds;
 pub mod transactions;
+pub mod witness;

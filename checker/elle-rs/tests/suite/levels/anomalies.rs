@@ -115,8 +115,13 @@ fn missing_certificate_has_a_reason() {
         ("ok", "[:w 1 1]", "[:w 1 1]"),
         ("ok", "[:r 1 nil] [:r 1 nil]", "[:r 1 nil] [:r 1 1]"),
     ]);
-    let checked =
-        |level| elle_rs::transactions::check_from(reader(&text), Model::RwRegister, level).unwrap();
+    let checked = |level| {
+        elle_rs::transactions::check_with(
+            reader(&text),
+            &elle_rs::transactions::Options::new(Model::RwRegister, level),
+        )
+        .unwrap()
+    };
     let report = checked(Level::ReadUncommitted);
     assert!(report.certificate.is_none());
     assert!(

@@ -1,7 +1,7 @@
 //! Regression tests for cases found by random histories.
 
 use elle_rs::levels::Level;
-use elle_rs::transactions::{Model, check_from};
+use elle_rs::transactions::{Model, Options, check_with};
 use elle_rs::verify::verify;
 
 use crate::common::transactions::reader;
@@ -24,7 +24,7 @@ fn cycle_through_intermediate_write_is_explained() {
         Level::StrongSnapshotIsolation,
         Level::StrongSessionSnapshotIsolation,
     ] {
-        let report = check_from(reader(text), Model::RwRegister, level).unwrap();
+        let report = check_with(reader(text), &Options::new(Model::RwRegister, level)).unwrap();
         let certificate = report.certificate.unwrap();
         assert_eq!(certificate.verdict, "violated");
         verify(&certificate, reader(text)).unwrap();

@@ -2,7 +2,7 @@
 
 use elle_rs::certificate::Certificate;
 use elle_rs::levels::Level;
-use elle_rs::transactions::{Model, check_from};
+use elle_rs::transactions::{Model, Options, check_with};
 use elle_rs::txn::Decision;
 use elle_rs::verify::verify;
 use rand::{RngExt, SeedableRng};
@@ -24,7 +24,7 @@ pub fn registers(rng: &mut ChaCha8Rng, store: Store, transactions: usize, pendin
 
 /// Checks a history, then verifies and returns its certificate if there is one.
 pub fn verified(text: &str, model: Model, level: Level) -> Option<Certificate> {
-    let report = check_from(reader(text), model, level).unwrap();
+    let report = check_with(reader(text), &Options::new(model, level)).unwrap();
     let valid = report.outcome.decision == Decision::Valid;
     let Some(certificate) = report.certificate else {
         let reason = report.uncertified.unwrap();

@@ -2,7 +2,7 @@
 //! defined by a single total order, either of transactions or of starts and commits.
 
 use elle_rs::levels::Level;
-use elle_rs::transactions::{Model as Checked, check_from};
+use elle_rs::transactions::{Model as Checked, Options, check_with};
 use elle_rs::txn::Decision;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
@@ -27,7 +27,7 @@ fn compare(checked: Checked, small: Small, level: Level, seed: u64, rounds: u32)
         let expected = orders.satisfy(level);
         valid += u32::from(expected);
         let text = edn(&all, Model::Register);
-        let report = check_from(reader(&text), checked, level).unwrap();
+        let report = check_with(reader(&text), &Options::new(checked, level)).unwrap();
         let is_valid = match &report.outcome.decision {
             Decision::Valid => true,
             Decision::Violated { .. } => false,

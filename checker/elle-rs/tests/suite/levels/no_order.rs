@@ -2,7 +2,7 @@
 
 use elle_rs::levels::Level;
 
-use elle_rs::transactions::{Model, Options, Report, check_from, check_with};
+use elle_rs::transactions::{Model, Options, Report, check_with};
 use elle_rs::txn::Decision;
 use elle_rs::verify::verify;
 
@@ -25,7 +25,7 @@ fn together(transactions: &[(&str, &str)]) -> String {
 
 /// Checks a history and verifies its certificate.
 fn verified(text: &str, model: Model, level: Level) -> Report {
-    let report = check_from(reader(text), model, level).unwrap();
+    let report = check_with(reader(text), &Options::new(model, level)).unwrap();
     let certificate = report
         .certificate
         .as_ref()
@@ -150,7 +150,7 @@ fn second_reads_count() {
     let at = |second: &str, level| {
         let response = format!("[:r 4 nil] [:r 4 {second}]");
         let text = together(&[("[:r 4 nil] [:r 4 nil]", &response), write]);
-        let report = check_from(reader(&text), Model::RwRegister, level).unwrap();
+        let report = check_with(reader(&text), &Options::new(Model::RwRegister, level)).unwrap();
         if let Some(certificate) = &report.certificate {
             verify(certificate, reader(&text)).unwrap();
         }
@@ -176,7 +176,7 @@ fn second_reads_of_lists_count() {
             ("[:append 4 31]", "[:append 4 31]"),
             ("[:r 4 nil]", &read),
         ]);
-        let report = check_from(reader(&text), Model::ListAppend, level).unwrap();
+        let report = check_with(reader(&text), &Options::new(Model::ListAppend, level)).unwrap();
         if let Some(certificate) = &report.certificate {
             verify(certificate, reader(&text)).unwrap();
         }

@@ -6,7 +6,7 @@ use elle_rs::levels::Level::{
     StrongSessionReadUncommitted, StrongSessionSerializable, StrongSessionSnapshotIsolation,
     StrongSnapshotIsolation,
 };
-use elle_rs::transactions::{Model, check_from};
+use elle_rs::transactions::{Model, Options, check_with};
 
 use super::anomalies::shown;
 use super::registers::{anomalies, edn, event};
@@ -255,7 +255,7 @@ fn found_in(events: &str, model: Model, level: Level) -> Vec<String> {
         push_others(&mut lines, 3);
     }
     push_others(&mut lines, 200);
-    let report = check_from(reader(&lines.concat()), model, level).unwrap();
+    let report = check_with(reader(&lines.concat()), &Options::new(model, level)).unwrap();
     anomalies(&report).into_iter().map(str::to_owned).collect()
 }
 

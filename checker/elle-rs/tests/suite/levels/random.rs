@@ -2,7 +2,7 @@
 
 use elle_rs::history::Kind;
 use elle_rs::levels::Level;
-use elle_rs::transactions::{Model as Checked, Report, check_from};
+use elle_rs::transactions::{Model as Checked, Options, Report, check_with};
 use elle_rs::txn::Decision;
 use elle_rs::verify::verify;
 use rand::{RngExt, SeedableRng};
@@ -109,7 +109,7 @@ fn compare(model: Model, small: Small, level: Level, seed: u64, rounds: u32) {
         done += 1;
         valid += u32::from(expected);
         let text = edn(&all, model);
-        let report = check_from(reader(&text), checked, level).unwrap();
+        let report = check_with(reader(&text), &Options::new(checked, level)).unwrap();
         let is_valid = match &report.outcome.decision {
             Decision::Valid => true,
             Decision::Violated { findings } => {
@@ -236,7 +236,7 @@ fn rare_reads_of_own_appends_are_certified_violations() {
         (shorter_second_read, Level::ReadCommitted),
         (duplicate_of_own_append, Level::RepeatableRead),
     ] {
-        let report = check_from(reader(text), Checked::ListAppend, level).unwrap();
+        let report = check_with(reader(text), &Options::new(Checked::ListAppend, level)).unwrap();
         let decision = &report.outcome.decision;
         assert!(matches!(decision, Decision::Violated { .. }), "{text}");
         certified(&report, text);

@@ -1,7 +1,7 @@
 //! Small register histories with one anomaly each, which must be reported under its name.
 
 use elle_rs::levels::Level;
-use elle_rs::transactions::{Model, Report, check_from};
+use elle_rs::transactions::{Model, Options, Report, check_with};
 use elle_rs::txn::Decision;
 
 use crate::common::transactions::reader;
@@ -29,7 +29,11 @@ pub fn edn(transactions: &str) -> String {
 }
 
 fn check(events: &str, function: &str, model: Model, level: Level) -> Report {
-    check_from(reader(&edn_of(events, function)), model, level).unwrap()
+    check_with(
+        reader(&edn_of(events, function)),
+        &Options::new(model, level),
+    )
+    .unwrap()
 }
 
 pub fn anomalies(report: &Report) -> Vec<&str> {

@@ -1,7 +1,7 @@
 //! Checks that the output is identical across runs and thread counts.
 
 use elle_rs::levels::Level;
-use elle_rs::transactions::{Model, check_from};
+use elle_rs::transactions::{Model, Options, check_with};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
@@ -32,7 +32,7 @@ fn output_is_independent_of_thread_count() {
                 let on = |threads: usize| {
                     let pool = rayon::ThreadPoolBuilder::new().num_threads(threads);
                     pool.build().unwrap().install(|| {
-                        let report = check_from(reader(text), model, level).unwrap();
+                        let report = check_with(reader(text), &Options::new(model, level)).unwrap();
                         let certificate = report.certificate.as_ref().map(|c| c.text());
                         (format!("{report:?}"), certificate)
                     })

@@ -2,8 +2,8 @@
 //! Long histories get specific anomalies injected, which must be found and named correctly.
 
 use elle_rs::history::Event;
-use elle_rs::linear::ModelName;
-use elle_rs::register::{KeyReport, Outcome, check, check_within, verify};
+use elle_rs::history::pairs::Malformed;
+use elle_rs::linear::{ModelName, Options, Outcome, RegisterReport, check_run};
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -13,8 +13,13 @@ use super::reader;
 use super::textbook::{Act, Timed, edn, edn_with, linearizable};
 use crate::common::events;
 use crate::common::rounds::rounds;
+use crate::common::witness::verify;
 
 const ROUNDS: u64 = 25;
+
+fn check(events: &[Event]) -> Result<Vec<RegisterReport>, Malformed> {
+    check_run(events, Options::BUDGET)
+}
 
 /// Converts the operations to the events of a run on register 0.
 fn run(operations: &[Timed]) -> Vec<Event> {
@@ -24,13 +29,13 @@ fn run(operations: &[Timed]) -> Vec<Event> {
 /// Returns whether the register history is valid, and replays the witness if it is.
 fn is_valid(events: &[Event]) -> bool {
     let reports = check(events).unwrap();
-    match reports.first().map(|report| &report.outcome) {
+    match reports.first().map(|report| &report.part.outcome) {
         None => true,
         Some(Outcome::Valid { witness }) => {
             assert_eq!(verify(events, 0, witness), Ok(()), "{events:#?}");
             true
         }
-        Some(Outcome::Violated { finding }) => {
+        Some(Outcome::Violated { finding, .. }) => {
             assert!((1..=6).contains(&finding.ops.len()), "{finding:?}");
             false
         }
@@ -116,7 +121,7 @@ fn long(seed: u64) -> (ChaCha8Rng, Vec<Timed>) {
     correct_register(seed, 3_000, 32)
 }
 
-fn check_events(events: &[Event]) -> KeyReport {
+fn check_events(events: &[Event]) -> RegisterReport {
     let [report] = check(events).unwrap().try_into().unwrap();
     report
 }
@@ -130,8 +135,8 @@ fn broken(anomalies: &[&str], breaks: impl Fn(&mut ChaCha8Rng, &mut Vec<Timed>) 
             continue;
         }
         broken += 1;
-        match check_events(&run(&operations)).outcome {
-            Outcome::Violated { finding } => assert!(
+        match check_events(&run(&operations)).part.outcome {
+            Outcome::Violated { finding, .. } => assert!(
                 anomalies.contains(&finding.anomaly.as_str()),
                 "seed {seed}: {finding:?}"
             ),
@@ -410,11 +415,11 @@ fn keys_are_checked_separately() {
         timed(4, 5, Act::Read(Some(1))),
     ]);
     let reports = check(&events).unwrap();
-    let verdict = |r: &KeyReport| {
+    let verdict = |r: &RegisterReport| {
         (
             r.key,
-            r.operations,
-            matches!(r.outcome, Outcome::Valid { .. }),
+            r.part.operations,
+            matches!(r.part.outcome, Outcome::Valid { .. }),
         )
     };
     let verdicts: Vec<(u64, u64, bool)> = reports.iter().map(verdict).collect();
@@ -433,8 +438,8 @@ fn exhausted_budget_is_undecided_and_reports_where() {
         timed(500, 1_500, Act::Write(7)),
         timed(0, 1, Act::Write(1)),
     ]);
-    let reports = check_within(&on_two_registers(&operations), 10).unwrap();
-    let Outcome::Undecided { reason } = &reports[0].outcome else {
+    let reports = check_run(&on_two_registers(&operations), 10).unwrap();
+    let Outcome::Undecided { reason } = &reports[0].part.outcome else {
         panic!("{reports:?}");
     };
     for message in [

@@ -98,7 +98,11 @@ fn lists_may_have_been_appended_to_before() {
     let check_text = |text: &str| {
         let open = || reader(text, None).unwrap();
         let level = Level::StrictSerializable;
-        let report = transactions::check_from(open(), Model::ListAppend, level).unwrap();
+        let report = transactions::check_with(
+            open(),
+            &transactions::Options::new(Model::ListAppend, level),
+        )
+        .unwrap();
         if let Some(certificate) = &report.certificate {
             verify(certificate, open()).unwrap();
         }

@@ -31,7 +31,11 @@ fn register(text: &str) -> String {
 
 fn lists(text: &str, level: Level) -> String {
     let reader = reader(text, None).unwrap();
-    let report = transactions::check_from(reader, Model::ListAppend, level).unwrap();
+    let report = transactions::check_with(
+        reader,
+        &transactions::Options::new(Model::ListAppend, level),
+    )
+    .unwrap();
     let has_certificate = report.certificate.is_some();
     match report.outcome.decision {
         Decision::Valid => "valid".to_owned(),

@@ -145,7 +145,7 @@ fn transactions_start_from_an_initial_value() {
             &format!("1|txn|{steps}|ok|{steps}"),
         ]);
         let read = || reader(&text, None).unwrap();
-        let report = transactions::check_holding(read(), &options, "0").ok();
+        let report = transactions::diagnose(read(), &options, Some("0")).ok();
         let verified = report.map(|report| {
             verify(&report.certificate.unwrap(), read())
                 .unwrap()

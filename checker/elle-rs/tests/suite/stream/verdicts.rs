@@ -32,8 +32,10 @@ pub fn check(
             let report = coordination::check(history, &options)?;
             (report.certificate(), format!("{:?}", report.parts))
         } else {
-            let report =
-                transactions::check_from(history, model.parse()?, Level::StrictSerializable)?;
+            let report = transactions::check_with(
+                history,
+                &transactions::Options::new(model.parse()?, Level::StrictSerializable),
+            )?;
             (report.certificate, format!("{:?}", report.outcome))
         },
     )
