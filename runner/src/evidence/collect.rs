@@ -19,10 +19,11 @@ use super::requests::Reason;
 /// is collected.
 const BYTES_MAX: u64 = 1 << 30;
 const COLLECTIONS_MAX: usize = 300;
-/// A store with its own encryption format may keep all its data in one file, which every copy stores again. Above this
-/// size, its copies after faults are at least [`PACE`] apart, which leaves space for those that a check depends on.
-const PACED_FROM_BYTES: u64 = BYTES_MAX / 8;
-const PACE: Duration = Duration::from_secs(10);
+/// The audit reads every copy in full, and a store's files grow. To keep the cost of a run linear in its length, the
+/// copy after a fault is skipped while all copies exceed this size plus this much per second, or use half of
+/// [`BYTES_MAX`]. The other copies are those that a check depends on.
+const UNPACED_BYTES: u64 = 128 << 20;
+const BYTES_PER_SECOND: u64 = 4 << 20;
 /// The maximum number of times that findings can trigger evidence collection. Later findings rarely need more evidence.
 const FINDINGS_MAX: u32 = 8;
 
@@ -163,12 +164,12 @@ impl Collector {
     }
 
     fn is_paced(&self) -> bool {
-        let index = self.shared.index();
-        let is_recent =
-            |last: &Collection| Duration::from_nanos(self.shared.now_ns() - last.time_ns) < PACE;
-        self.shared.inspector.is_some()
-            && index.bytes > PACED_FROM_BYTES
-            && index.collections.last().is_some_and(is_recent)
+        let (copier, seconds) = (
+            self.copier(),
+            Duration::from_nanos(self.shared.now_ns()).as_secs(),
+        );
+        copier.bytes + copier.linked_bytes > UNPACED_BYTES + BYTES_PER_SECOND * seconds
+            || copier.bytes > BYTES_MAX / 2
     }
 
     /// Returns whether a limit has been reached, and reports it the first time.

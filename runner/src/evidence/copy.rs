@@ -10,9 +10,11 @@ use std::path::{Path, PathBuf};
 /// Copies files and tracks the latest copy of each, by device and inode.
 #[derive(Default)]
 pub struct Copier {
-    known: HashMap<(u64, u64), (Version, PathBuf)>,
+    known: HashMap<(u64, u64), (Version, PathBuf, u64)>,
     /// The total size of the copies in bytes.
     pub bytes: u64,
+    /// The size that the hard links would add if they were copies.
+    pub linked_bytes: u64,
 }
 
 /// The file attributes that change whenever the contents do.
@@ -72,14 +74,16 @@ impl Copier {
             Err(error) => return Err(error),
         };
         let (file_id, version) = ((about.dev(), about.ino()), Version::of(&about));
-        if let Some((known, copy)) = self.known.get(&file_id)
+        if let Some((known, copy, bytes)) = self.known.get(&file_id)
             && *known == version
             && fs::hard_link(copy, to).is_ok()
         {
+            self.linked_bytes += bytes;
             return Ok(());
         }
-        self.bytes += keyquake_audit::copy_sparse(from, to)?;
-        self.known.insert(file_id, (version, to.to_owned()));
+        let bytes = keyquake_audit::copy_sparse(from, to)?;
+        self.bytes += bytes;
+        self.known.insert(file_id, (version, to.to_owned(), bytes));
         Ok(())
     }
 
@@ -134,7 +138,7 @@ mod tests {
             .unwrap();
         grows.write_all(b"567").unwrap();
         copier.dir(&from, &to.join("2")).unwrap();
-        assert_eq!(copier.bytes, 15 + 8);
+        assert_eq!((copier.bytes, copier.linked_bytes), (15 + 8, 10));
         let ino = |path: &str| fs::metadata(to.join(path)).unwrap().ino();
         assert_eq!(ino("1/stays"), ino("2/stays"));
         assert_ne!(
