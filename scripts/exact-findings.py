@@ -71,7 +71,7 @@ class Measurement:
         row = f"| {self.plan.stem} | {len(finding['trials'])} of {trials} |"
         if times == 0:
             return row
-        replay = self.keyquake("replay", finding["id"], "--exact", "--side-by-side", "1").answer
+        replay = self.keyquake("replay", finding["id"], "--exact", "--parallel", "1").answer
         if not replay or not replay.get("seed"):
             return f"{row} none of 20 |"
         seed = replay["seed"]

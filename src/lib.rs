@@ -27,9 +27,6 @@ pub use keyquake_check::{self as judge, JudgedRun};
 pub use keyquake_cluster::{NetworkKind, allow_own_networks, can_lose_power, enter_own_mounts};
 pub use keyquake_docker::ImageSource;
 pub use keyquake_plan::{self as plan, Plan, Programs, names};
-/// The former name of [`RunBackend`].
-#[deprecated(note = "renamed to `RunBackend`")]
-pub use keyquake_runner::RunBackend as Elsewhere;
 pub use keyquake_runner::{
     ExactRuns, Observer, RunBackend, RunError, RunErrorKind, RunOptions, RunState, StepChange,
     StepEvent, StopToken, exact, heal, host, journal_dir, run, with_causes,

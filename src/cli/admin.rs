@@ -51,7 +51,7 @@ pub enum AdminCall {
     /// Remove an inactive key that no member needs any more (release 9)
     RetireDek {
         /// The ID of the key
-        #[arg(long, alias = "key-id", value_name = "ID", value_parser = clap::value_parser!(u32).range(1..))]
+        #[arg(long, value_name = "ID", value_parser = clap::value_parser!(u32).range(1..))]
         dek_id: u32,
     },
     /// Add a node and its nonce epoch to the writer registry, which allows the node to encrypt with the given key

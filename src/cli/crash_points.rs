@@ -43,7 +43,7 @@ pub struct CrashPointsArgs {
     #[arg(long, value_enum)]
     pub runtime: Option<RuntimeName>,
     /// The number of concurrent trials (default: based on the number of CPUs)
-    #[arg(long = "parallel", alias = "side-by-side", value_name = "N",
+    #[arg(long = "parallel", value_name = "N",
         value_parser = clap::value_parser!(u32).range(1..=64))]
     pub side_by_side: Option<u32>,
     #[command(flatten)]

@@ -93,7 +93,7 @@ pub struct FindingsAcceptArgs {
     #[arg(long, conflicts_with = "all")]
     pub group: bool,
     /// The reason for accepting the finding, such as a link to an issue
-    #[arg(long = "reason", alias = "because", value_name = "TEXT")]
+    #[arg(long = "reason", value_name = "TEXT")]
     pub because: String,
     /// The last day on which the finding is accepted, such as `2027-03-01`
     #[arg(long, value_name = "DATE", value_parser = date)]
@@ -115,7 +115,7 @@ pub struct RepeatArgs {
     #[arg(long, value_name = "FINDING")]
     pub finding: Option<String>,
     /// The number of concurrent trials (default: three per CPU, or one if host load could cause the finding)
-    #[arg(long = "parallel", alias = "side-by-side", value_name = "N",
+    #[arg(long = "parallel", value_name = "N",
         value_parser = clap::value_parser!(u32).range(1..=64))]
     pub side_by_side: Option<u32>,
     /// Run the trials in emulated VMs, where a seed reproduces a run byte for byte
@@ -174,7 +174,7 @@ pub struct BisectArgs {
     pub repeat: RepeatArgs,
     /// Find the build that fixed the finding, not the one that introduced it; the oldest build must reproduce the
     /// finding
-    #[arg(long, alias = "mended")]
+    #[arg(long)]
     pub fixed: bool,
     /// The releases of the reference store to search, oldest first
     #[arg(long, value_name = "RELEASES", value_delimiter = ',')]

@@ -1,4 +1,4 @@
-//! The command-line options. Scripts depend on them, so a renamed option keeps its old name as a hidden alias.
+//! The command-line options.
 
 pub mod admin;
 mod crash_points;
@@ -326,12 +326,7 @@ pub struct HistoryArgs {
     #[arg(long, value_name = "FILE", requires = "model")]
     pub certificate: Option<PathBuf>,
     /// Write an SVG diagram of the counterexample to this file
-    #[arg(
-        long = "diagram",
-        alias = "picture",
-        value_name = "FILE",
-        requires = "model"
-    )]
+    #[arg(long = "diagram", value_name = "FILE", requires = "model")]
     pub picture: Option<PathBuf>,
     /// Export the history to this file, as JSON if its name ends in .json and as EDN otherwise; given a directory,
     /// write one file per register
@@ -424,7 +419,7 @@ pub struct MatrixArgs {
     #[arg(long, value_name = "M", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub runs: u32,
     /// The number of concurrent runs
-    #[arg(long = "parallel", alias = "side-by-side", value_name = "N", default_value_t = 3,
+    #[arg(long = "parallel", value_name = "N", default_value_t = 3,
         value_parser = clap::value_parser!(u32).range(1..=64))]
     pub side_by_side: u32,
     /// Also run each plan without a bug, and require it to be valid
@@ -452,7 +447,7 @@ pub struct CampaignArgs {
     #[arg(long, value_name = "TIME", default_value = "1h", value_parser = humantime::parse_duration)]
     pub time: std::time::Duration,
     /// The number of concurrent trials (default: enough to keep the CPUs busy)
-    #[arg(long = "parallel", alias = "side-by-side", value_name = "N",
+    #[arg(long = "parallel", value_name = "N",
         value_parser = clap::value_parser!(u32).range(1..=64))]
     pub side_by_side: Option<u32>,
     /// The seed of the random trials (default: random)
@@ -519,7 +514,7 @@ pub struct GateArgs {
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub seed: u64,
     /// The number of concurrent trials (default: 2, or 1 to 3 per CPU with the built-in suite)
-    #[arg(long = "parallel", alias = "side-by-side", value_name = "N",
+    #[arg(long = "parallel", value_name = "N",
         value_parser = clap::value_parser!(u32).range(1..=64))]
     pub parallel: Option<u32>,
     #[command(flatten)]
@@ -545,30 +540,4 @@ pub struct CatalogueArgs {
     /// Print the list as JSON
     #[arg(long)]
     pub json: bool,
-}
-
-#[cfg(test)]
-mod tests {
-    use clap::Parser;
-
-    use super::Cli;
-
-    #[test]
-    fn renamed_options_accept_both_names() {
-        for (command, names, value) in [
-            ("bisect F-3k9q", ["--fixed", "--mended"], ""),
-            ("findings accept F-3k9q", ["--reason", "--because"], "x"),
-            ("check h --model bank", ["--diagram", "--picture"], "x"),
-            ("replay F-3k9q", ["--parallel", "--side-by-side"], "2"),
-            ("campaign file", ["--parallel", "--side-by-side"], "2"),
-            ("gate file", ["--parallel", "--side-by-side"], "2"),
-            ("matrix", ["--parallel", "--side-by-side"], "2"),
-        ] {
-            for name in names {
-                let line = format!("keyquake {command} {name} {value}");
-                let parsed = Cli::try_parse_from(line.split_whitespace());
-                assert!(parsed.is_ok(), "{line}");
-            }
-        }
-    }
 }

@@ -115,33 +115,3 @@ fn empty_environment_variable_is_ignored() {
         output.stdout
     );
 }
-
-/// Scripts depend on the old option names. `--help` is enough to test them, because clap rejects an unknown option
-/// before it reaches `--help`.
-#[test]
-fn renamed_options_keep_their_old_names_as_hidden_aliases() {
-    let scene = Scene::new();
-    for (command, old, new) in [
-        ("bisect --mended", "--mended", "--fixed"),
-        ("check --picture p.svg", "--picture", "--diagram"),
-        ("findings accept --because why", "--because", "--reason"),
-        ("bisect --side-by-side 2", "--side-by-side", "--parallel"),
-        ("campaign --side-by-side 2", "--side-by-side", "--parallel"),
-        (
-            "crash-points --side-by-side 2",
-            "--side-by-side",
-            "--parallel",
-        ),
-        ("gate --side-by-side 2", "--side-by-side", "--parallel"),
-        ("matrix --side-by-side 2", "--side-by-side", "--parallel"),
-        ("replay --side-by-side 2", "--side-by-side", "--parallel"),
-        ("shrink --side-by-side 2", "--side-by-side", "--parallel"),
-    ] {
-        let args: Vec<&str> = command.split(' ').chain(["--help"]).collect();
-        let help = scene.run(&args);
-        assert_eq!(help.code, 0, "{command}: {}", help.stderr);
-        assert!(help.stdout.contains(new), "{command}: {}", help.stdout);
-        assert!(!help.stdout.contains(old), "{command}: {}", help.stdout);
-    }
-    assert_eq!(scene.run(&["bisect", "--unknown", "--help"]).code, 2);
-}

@@ -131,8 +131,6 @@ fn a_longer_time_spreads_the_steps() {
     assert_eq!(longer.time, Duration::from_secs(180));
     assert_eq!(titles(&longer), titles(&default));
     assert!(longer.faults.last().unwrap().at > default.time * 2);
-    // Released versions accepted this time.
-    assert_eq!(plan(&["rollout", "--seed", "1", "--time", "40s"]), default);
 }
 
 #[test]
@@ -146,7 +144,7 @@ fn unknown_names_and_unsuitable_options_are_rejected() {
             ("--faults", "kill", "cannot be used with"),
             ("--release", "6f", "cannot be used with"),
             ("--encryption", "raft", "cannot be used with"),
-            ("--time", "5s", "needs a run time of at least 40s"),
+            ("--time", "5s", "needs a run time of at least 1m"),
             ("--system", "etcd", "which etcd does not have"),
             ("--bug", "stale-red", "did you mean `stale-read`?"),
         ] {

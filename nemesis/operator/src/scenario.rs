@@ -39,11 +39,8 @@ pub struct Scenario {
     pub name: &'static str,
     /// A one-line description for the help.
     pub about: &'static str,
-    /// The default duration of the workloads.
+    /// The default and minimum duration of the workloads.
     pub time: Duration,
-    /// The shortest `--time` that is accepted. A run still takes at least `time`. The two differ for a scenario that
-    /// has grown since it was released.
-    pub time_min: Duration,
     /// The release that all nodes start on.
     pub release: Release,
     /// Whether storage and Raft encryption are both enabled before the workloads start.
@@ -89,7 +86,6 @@ pub static SCENARIOS: [Scenario; 4] = [
         name: "6a-to-6b",
         about: "Upgrade from 6A to 6B, bootstrap keys, and kill nodes during two key rotations",
         time: Duration::from_secs(30),
-        time_min: Duration::from_secs(30),
         release: Release::R6A,
         starts_encrypted: false,
         includes_rotation: false,
@@ -100,7 +96,6 @@ pub static SCENARIOS: [Scenario; 4] = [
         name: "rollout",
         about: "Run 6a-to-6b, upgrade to 6F, enable storage and Raft encryption, and then run rotation",
         time: Duration::from_secs(60),
-        time_min: Duration::from_secs(40),
         release: Release::R6A,
         starts_encrypted: false,
         includes_rotation: true,
@@ -112,7 +107,6 @@ pub static SCENARIOS: [Scenario; 4] = [
         about: "Kill nodes during and after key rotations over encrypted data, then restart all nodes",
         // One leader must outlast the 1,000 log entries in which ENC-ROTATE still allows the old Raft key.
         time: Duration::from_secs(40),
-        time_min: Duration::from_secs(40),
         release: Release::R6F,
         starts_encrypted: true,
         includes_rotation: true,
@@ -123,7 +117,6 @@ pub static SCENARIOS: [Scenario; 4] = [
         name: "key-lifecycle",
         about: "Rotate, rewrite, retire and rewrap keys on release 9; with --kms, also replace the KEK",
         time: Duration::from_secs(30),
-        time_min: Duration::from_secs(30),
         release: Release::R9,
         starts_encrypted: true,
         includes_rotation: false,

@@ -73,11 +73,9 @@ impl Store {
         if !errors.is_empty() {
             return Err(errors.join("\n"));
         }
-        // Released versions looked up a relative path in `PATH`, so a match there takes precedence.
         let program = &mut file.start.program;
         if let Some(dir) = dir
             && program.contains('/')
-            && find_on_path(&program).is_none()
         {
             *program = user_path::resolve(dir, &program).display().to_string();
         }

@@ -46,12 +46,11 @@ pub fn plan(
     );
     let time = options.time.unwrap_or(scenario.time);
     ensure!(
-        time >= scenario.time_min,
+        time >= scenario.time,
         "scenario {} needs a run time of at least {}; --time can only extend it",
         scenario.name,
-        format_duration(scenario.time_min),
+        format_duration(scenario.time),
     );
-    let time = time.max(scenario.time);
     let workloads = WORKLOADS.iter().map(|&(workload, rate)| WorkloadOptions {
         rate,
         ..WorkloadOptions::of(workload)
