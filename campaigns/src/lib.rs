@@ -15,3 +15,4 @@ pub mod matrix;
 pub mod regressions;
 pub mod repeat;
 pub mod share;
+mod upgrade;

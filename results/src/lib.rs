@@ -30,6 +30,6 @@ pub use run_info::{
 };
 pub use store::{
     DATA, DISK_STEPS_FORMAT, DiskSteps, ListedRun, RecordedStep, RunDir, RunInUse, Runs, SCRATCH,
-    StoreError, StoredCertificate, VERDICT_FORMAT, cache_digest, digest, digest_file,
-    repeat_command, shell_quote, write_atomically,
+    StoreError, StoredCertificate, VERDICT_FORMAT, cache_digest, digest, digest_file, disk_bytes,
+    repeat_command, shell_quote, size, write_atomically,
 };

@@ -1,6 +1,6 @@
 //! `keyquake campaign`: runs as many trials as fit in the given time, and summarizes them.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
 use std::time::Duration;
 
@@ -23,8 +23,9 @@ use keyquake_campaigns::campaign::releases::{drop_missing_releases, warn_of_miss
 use keyquake_campaigns::campaign::shared::OpenShare;
 use keyquake_campaigns::campaign::summary::CampaignSummary;
 use keyquake_campaigns::campaign::{history, output, page, preflight, reach};
+use keyquake_campaigns::findings::catch_up::WORK_DIR;
 use keyquake_campaigns::findings::known::KnownFile;
-use keyquake_campaigns::findings::store::{TrialStore, WORK_DIR};
+use keyquake_campaigns::findings::store::TrialStore;
 use keyquake_campaigns::regressions::ComparingQueue;
 use keyquake_campaigns::regressions::builds::KeptBuilds;
 use keyquake_campaigns::share::job::SharedJob;
@@ -36,10 +37,10 @@ use keyquake_trials::engine::run_all;
 use keyquake_trials::progress::warn;
 use keyquake_trials::setup::{TrialSetup, host_support, network_mode};
 use keyquake_trials::width::Width;
-use keyquake_trials::{Coverage, Shard, TrialRecord, clock};
+use keyquake_trials::{Shard, clock};
 
 use super::campaign_input;
-use super::campaign_preview::{coverage, dry_run, example, surveyed};
+use super::campaign_preview::{coverage, dry_run, example};
 use super::quoted_options::quoted_options;
 use super::sharding::{share_options, shared_job};
 use crate::cli::CampaignArgs;
@@ -139,10 +140,9 @@ fn run(args: &CampaignArgs, given: GivenCampaign) -> Result<Done, Failure> {
     let part = job.as_ref().map(|job| job.part.clone());
     let of_job = part.as_ref().map(|part| part.shard);
     let shard = of_job.or(args.share.shard).unwrap_or(Shard::UNSHARDED);
-    let mut coverage = Coverage::of_shard(shard);
     let share = job
         .as_ref()
-        .map(|job| OpenShare::open(job, file.system, &mut coverage))
+        .map(|job| OpenShare::open(job, &mut store))
         .transpose()
         .map_err(input)?;
     let before = share.as_ref().map_or(0, OpenShare::trials_before);
@@ -159,15 +159,20 @@ fn run(args: &CampaignArgs, given: GivenCampaign) -> Result<Done, Failure> {
         own_seed,
         shard,
     );
-    let is_counted = |trial: &&TrialRecord| {
-        let share = share.as_ref();
-        share.is_some_and(|share| share.found.trials.contains_key(&trial.id))
+    let mut coverage = store
+        .totals()
+        .coverage(&file.system.to_string())
+        .of_shard(shard);
+    // A shard needs the frequency of each feature to estimate what the others have tested.
+    let checked = if shard.is_unsharded() {
+        chooser.validate(&mut coverage)
+    } else {
+        chooser.survey(&mut coverage)
     };
-    let own = store.trials().filter(|trial| !is_counted(trial));
-    let coverage = surveyed(coverage, &mut chooser, own, &file)?;
+    checked.map_err(input)?;
     eprintln!(
         "campaign with seed {seed}: {} already stored in {}",
-        keyquake_results::counted(store.trials().count() as u64, "trial"),
+        keyquake_results::counted(store.totals().rows.len(), "trial"),
         results.display()
     );
     let command = command(args, seed);
@@ -178,7 +183,7 @@ fn run(args: &CampaignArgs, given: GivenCampaign) -> Result<Done, Failure> {
             &configured,
             results,
             &setup.work_dir,
-            &mut store,
+            &store,
         )
     });
     setup.options.mark = uploads.as_ref().map(|uploads| uploads.mark.clone());
@@ -198,10 +203,13 @@ fn run(args: &CampaignArgs, given: GivenCampaign) -> Result<Done, Failure> {
         until_found: args.until_found,
         has_found: false,
         open: Vec::new(),
-        previous: history::read(results).into_iter().next(),
+        previous: history::read(results)
+            .first()
+            .map(history::CampaignHead::id),
         avoidance: Avoidance::default(),
         command,
         store,
+        trials: BTreeMap::new(),
         results,
         until: clock::now() + left.unwrap_or(args.time),
         repeats: VecDeque::new(),
@@ -254,7 +262,7 @@ fn run_trials(
     nightly.resume_repeats(|plan| host.check(plan, &setup.options.programs).is_ok())?;
     let mut queue = ComparingQueue::new(nightly, builds);
     let width = match parallel {
-        None => Width::measured(),
+        None => Width::of_campaign(),
         given => Width::fixed(given),
     };
     let ran = run_all(&mut queue, width, &setup.options, &setup.progress);
@@ -266,6 +274,8 @@ fn run_trials(
     drop(setup.progress);
     ran?;
     setup.work_dir.end();
+    nightly.free_space()?;
+    nightly.store.save();
     if is_stopped {
         let reason = "the campaign was interrupted before its time was up";
         nightly.notes.gave_up.get_or_insert(reason.to_owned());

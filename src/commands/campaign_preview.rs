@@ -1,18 +1,15 @@
 //! The modes of `keyquake campaign` that run no trials: `--example`, `--dry-run` and `--coverage`.
 
-use std::collections::BTreeSet;
-
 use keyquake_campaigns::campaign::available::Available;
 use keyquake_campaigns::campaign::chooser::Chooser;
 use keyquake_campaigns::campaign::dry_run::{DiskUse, DryRun, PlannedTrial, drawn_from, fitting};
 use keyquake_campaigns::campaign::example::Templates;
 use keyquake_campaigns::campaign::file::CampaignFile;
 use keyquake_campaigns::campaign::fixed::FixedTrial;
-use keyquake_campaigns::campaign::inconclusive::once;
 use keyquake_campaigns::campaign::preflight::missing_faults;
 use keyquake_campaigns::campaign::session::CampaignResults;
 use keyquake_campaigns::campaign::{page, reach};
-use keyquake_campaigns::findings::store::{self, of_system};
+use keyquake_campaigns::findings::catch_up::ResultsLedger;
 use keyquake_campaigns::share::store::ShareStore;
 use keyquake_cluster::KmsKind;
 use keyquake_plan::{Programs, RuntimeName};
@@ -20,7 +17,7 @@ use keyquake_runner::{HostSupport, MissingNeed};
 use keyquake_systems::SystemName;
 use keyquake_terminal::screen::print_markdown;
 use keyquake_trials::width::Width;
-use keyquake_trials::{Coverage, Shard, TrialRecord};
+use keyquake_trials::{Coverage, Shard};
 
 use super::campaign_input::example_text;
 use crate::cli::CampaignArgs;
@@ -51,19 +48,15 @@ pub fn dry_run(
     missing_binaries: &[String],
     host: &HostSupport,
 ) -> Result<(), Failure> {
-    let (nothing_tried, runtimes) = (std::iter::empty(), file.combine.runtimes());
-    surveyed(
-        Coverage::default(),
-        &mut Chooser::new(
-            file,
-            binaries,
-            host.capabilities(runtimes),
-            args.seed.unwrap_or(0),
-            Shard::UNSHARDED,
-        ),
-        nothing_tried,
+    let runtimes = file.combine.runtimes();
+    let mut chooser = Chooser::new(
         file,
-    )?;
+        binaries,
+        host.capabilities(runtimes),
+        args.seed.unwrap_or(0),
+        Shard::UNSHARDED,
+    );
+    chooser.validate(&mut Coverage::default()).map_err(input)?;
     let plans = fixed.iter().map(|one| {
         let name = one.file.display().to_string();
         PlannedTrial::new(&name, &one.plan, Some(one.every))
@@ -73,7 +66,7 @@ pub fn dry_run(
     let mut missing = missing_faults(&file.combine, host);
     missing.extend(without_binary(missing_binaries));
     let width = args.side_by_side.map(|width| width as usize);
-    let parallel = width.unwrap_or_else(|| Width::measured().now);
+    let parallel = width.unwrap_or_else(|| Width::of_campaign().now);
     let dry_run = DryRun {
         trials: plans.collect(),
         random: fitting(args.time, file.time, parallel),
@@ -103,22 +96,6 @@ pub fn without_binary(releases: &[String]) -> Vec<MissingNeed> {
     )
 }
 
-/// Returns the campaign's coverage: all possible combinations of options, and those already tested on its store. Each
-/// trial is counted once.
-pub fn surveyed<'a>(
-    mut coverage: Coverage,
-    chooser: &mut Chooser<'_>,
-    trials: impl Iterator<Item = &'a TrialRecord>,
-    file: &CampaignFile,
-) -> Result<Coverage, Failure> {
-    chooser.survey(&mut coverage).map_err(input)?;
-    let trials: Vec<&TrialRecord> = of_system(trials, file.system).collect();
-    once(&trials)
-        .into_iter()
-        .for_each(|trial| coverage.add(trial));
-    Ok(coverage)
-}
-
 /// Prints the combinations and situations that all stored trials have tested.
 pub fn coverage(
     args: &CampaignArgs,
@@ -128,17 +105,21 @@ pub fn coverage(
 ) -> Result<Done, Failure> {
     let host = host.capabilities(file.combine.runtimes());
     let mut chooser = Chooser::new(file, binaries, host, 0, Shard::UNSHARDED);
-    let mut trials = store::read(&args.results.root)?;
+    let mut ledger = ResultsLedger::read(&args.results.root)?;
+    let (totals, system) = (ledger.totals_mut(), file.system.to_string());
     if let Some(location) = args.share.share.as_ref().or(file.share.as_ref()) {
         let location = ShareStore::existing(location).map_err(input)?;
-        let found = CampaignResults::read(&location, None, |trials| trials)?;
-        let known: BTreeSet<String> = trials.iter().map(|trial| trial.id.clone()).collect();
-        let others = found.trials.into_values();
-        trials.extend(others.filter(|trial| !known.contains(&trial.id)));
+        CampaignResults::read(&location, None, |trials| {
+            trials.iter().for_each(|trial| totals.add(trial))
+        })?;
     }
-    let summary = surveyed(Coverage::default(), &mut chooser, trials.iter(), file)?.summary();
-    let trials = Vec::from_iter(of_system(trials.iter(), file.system));
-    let situations = reach::situations(&reach::applicable(file), &once(&trials));
+    let store = totals.store(&system).cloned().unwrap_or_default();
+    let mut coverage = store.coverage;
+    chooser.survey(&mut coverage).map_err(input)?;
+    let (summary, situations) = (
+        coverage.summary(),
+        reach::situations(&reach::applicable(file), &store.situations),
+    );
     if args.json {
         let mut json = serde_json::to_value(&summary)?;
         json["situations"] = serde_json::to_value(&situations)?;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::anyhow;
-use keyquake_campaigns::findings::find::find_all;
+use keyquake_campaigns::findings::catch_up::ResultsLedger;
 use keyquake_invariants::Invariant;
 use keyquake_plan::names::unknown;
 use keyquake_results::{ListedRun, Runs};
@@ -30,7 +30,10 @@ pub fn chosen(results: &ResultsArgs, filter: &RunFilterArgs) -> Result<Vec<Liste
     }
     let mut shown: Option<BTreeSet<String>> = None;
     if let Some(id) = &filter.finding {
-        let findings = find_all(root, id).map_err(input)?.into_iter();
+        let findings = ResultsLedger::read(root)?
+            .find(id)
+            .map_err(input)?
+            .into_iter();
         shown = Some(findings.flat_map(|finding| finding.trials).collect());
     }
     let mut runs = Runs::at(root).list()?;

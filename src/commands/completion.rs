@@ -8,8 +8,8 @@ use clap_complete::engine::{
     ArgValueCompleter, CompletionCandidate, PathCompleter, ValueCompleter as _,
 };
 use clap_complete::env::{CompleteEnv, Shells};
-use keyquake_campaigns::findings::store;
-use keyquake_campaigns::findings::tracked::{TrackedFinding, findings};
+use keyquake_campaigns::findings::catch_up::ResultsLedger;
+use keyquake_campaigns::findings::tracked::TrackedFinding;
 use keyquake_invariants::Invariant;
 use keyquake_nemesis::FAULTS;
 use keyquake_plan::untried::{NONE, OPERATOR};
@@ -141,8 +141,9 @@ fn stored_runs() -> Vec<CompletionCandidate> {
 }
 
 fn stored_findings() -> Vec<CompletionCandidate> {
-    let trials = store::read(&cli::results_root()).unwrap_or_default();
-    let found = findings(trials.iter()).into_iter();
+    let found = ResultsLedger::read(&cli::results_root())
+        .into_iter()
+        .flat_map(|ledger| ledger.all_findings());
     let candidate = |one: TrackedFinding| {
         let what = format!("{} {}", one.occurrence.invariant, one.occurrence.anomaly);
         candidate(&one.id, &what)

@@ -1,16 +1,15 @@
-//! `keyquake delete`: deletes stored runs. Their records in the campaign ledger are kept.
+//! `keyquake delete`: deletes stored runs. The records of trials are kept.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use anyhow::{anyhow, ensure};
-use keyquake_campaigns::findings::store;
-use keyquake_campaigns::findings::tracked::findings;
-use keyquake_results::{ListedRun, Runs, counted};
+use keyquake_campaigns::findings::catch_up::ResultsLedger;
+use keyquake_campaigns::findings::store::archive_before_deletion;
+use keyquake_results::{ListedRun, Runs, counted, size};
 use serde::Serialize;
 
 use super::chosen_runs::chosen;
-use super::list::size;
 use crate::cli::DeleteArgs;
 use crate::exit::{Done, Failure, input};
 
@@ -52,11 +51,12 @@ pub fn delete(args: &DeleteArgs) -> Result<Done, Failure> {
     } else {
         live_runs(results)?
     };
-    let repeated = if args.with_findings {
-        BTreeMap::new()
-    } else {
-        repeated(results)?
-    };
+    let ledger = ResultsLedger::read(results)?;
+    let findings = ledger
+        .all_findings()
+        .into_iter()
+        .filter(|_| !args.with_findings);
+    let repeated = BTreeMap::from_iter(findings.map(|one| (one.shortest, one.id)));
     let mut done = Deletion {
         dry_run: args.dry_run,
         deleted: Vec::new(),
@@ -90,6 +90,7 @@ pub fn delete(args: &DeleteArgs) -> Result<Done, Failure> {
     for run_dir in dirs {
         let bytes = run_dir.disk_bytes();
         if !args.dry_run {
+            archive_before_deletion(&ledger, &run_dir)?;
             run_dir.delete()?;
         }
         done.bytes += bytes;
@@ -124,13 +125,6 @@ fn live_runs(results: &Path) -> anyhow::Result<Vec<String>> {
         eprint!("{report}");
     }
     Ok(report.live)
-}
-
-/// Finds the run with the shortest plan for each finding, and maps that run to the finding's ID.
-fn repeated(results: &Path) -> anyhow::Result<BTreeMap<String, String>> {
-    let trials = store::read(results)?;
-    let findings = findings(trials.iter()).into_iter();
-    Ok(findings.map(|one| (one.shortest, one.id)).collect())
 }
 
 fn print(done: &Deletion, as_json: bool) -> Result<(), Failure> {

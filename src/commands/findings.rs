@@ -1,19 +1,17 @@
 //! `keyquake findings`: lists the findings of all stored runs, grouped by cause.
 
-use std::path::Path;
-
 use keyquake_campaigns::campaign::page::minute;
 use keyquake_campaigns::campaign::{bug_report, history};
+use keyquake_campaigns::findings::catch_up::ResultsLedger;
 use keyquake_campaigns::findings::evidence::Evidence;
-use keyquake_campaigns::findings::find::{find, find_among};
+use keyquake_campaigns::findings::find::find;
 use keyquake_campaigns::findings::groups::FindingGroup;
 use keyquake_campaigns::findings::known::{KnownFinding, KnownFindings};
 use keyquake_campaigns::findings::listed::{
     self, CampaignScope, ListedFinding, ListedGroup, without_duplicates,
 };
 use keyquake_campaigns::findings::masking::unmasking_advice;
-use keyquake_campaigns::findings::store;
-use keyquake_campaigns::findings::tracked::{self, TrackedFinding};
+use keyquake_campaigns::findings::tracked::TrackedFinding;
 use keyquake_campaigns::repeat::frequencies;
 use keyquake_campaigns::repeat::kept_plan::{as_comment, write_new};
 use keyquake_campaigns::repeat::observed::with_progress;
@@ -22,7 +20,6 @@ use keyquake_judge::Verdict;
 use keyquake_plan::{Must, Plan};
 use keyquake_results::{Runs, counted};
 use keyquake_terminal::screen::{Screen, Tone, TonedText, from_here};
-use keyquake_trials::TrialRecord;
 use serde::Serialize;
 
 use crate::cli::{
@@ -51,8 +48,8 @@ pub fn findings(args: FindingsArgs) -> Result<Done, Failure> {
 
 fn list(args: &FindingsListArgs) -> Result<Done, Failure> {
     let known = KnownFindings::read(&args.known).map_err(input)?;
-    let (trials, earlier) = store::read_and_upgrade(&args.results.root)?;
-    let findings = listing(&args.results.root, &trials, &known);
+    let ledger = ResultsLedger::read(&args.results.root)?;
+    let findings = listing(&ledger, &known);
     if args.json {
         let findings = Vec::from_iter(findings.iter().map(|one| GroupedFinding {
             finding: &one.finding,
@@ -62,8 +59,16 @@ fn list(args: &FindingsListArgs) -> Result<Done, Failure> {
         return Ok(Done::Fine);
     }
     // Whoever used this directory before an upgrade knows its findings by these IDs.
-    let is_unlisted = |name: &&Signature| !trials.iter().any(|trial| trial.shows(name));
-    let changed = Vec::from_iter(earlier.iter().filter(is_unlisted).map(Signature::id)).join(", ");
+    let is_unlisted =
+        |name: &&Signature| !findings.iter().any(|one| one.finding.signature == **name);
+    let changed = Vec::from_iter(
+        ledger
+            .replaced
+            .iter()
+            .filter(is_unlisted)
+            .map(Signature::id),
+    )
+    .join(", ");
     if !changed.is_empty() {
         eprintln!(
             "note: these IDs have changed since the last campaign, but still work in all commands: {changed}"
@@ -99,13 +104,13 @@ fn list(args: &FindingsListArgs) -> Result<Done, Failure> {
 }
 
 /// Lists the findings of all trials, with the regressions of the latest campaign.
-fn listing(results: &Path, trials: &[TrialRecord], known: &KnownFindings) -> Vec<ListedFinding> {
-    let latest = history::read(results).into_iter().next();
+fn listing(ledger: &ResultsLedger, known: &KnownFindings) -> Vec<ListedFinding> {
+    let latest = history::read(&ledger.results).into_iter().next();
     let scope = CampaignScope {
         comparisons: latest.map(|one| one.comparisons).unwrap_or_default(),
         ..CampaignScope::default()
     };
-    listed::list(&Vec::from_iter(trials), known, &scope)
+    listed::list(ledger.findings(known, &|_| true), known, &scope)
 }
 
 /// Returns the table rows of a group, for a terminal.
@@ -126,7 +131,7 @@ fn rows(group: &ListedGroup<'_>) -> Vec<Vec<TonedText>> {
             TonedText::new(label, tone),
             finding.severity.to_string().into(),
             finding.title.clone().into(),
-            finding.trials.len().to_string().into(),
+            finding.count.to_string().into(),
             format!("{:.0} %", finding.rate * 100.0).into(),
             one.status().into(),
         ]
@@ -135,7 +140,7 @@ fn rows(group: &ListedGroup<'_>) -> Vec<Vec<TonedText>> {
 }
 
 fn line(finding: &TrackedFinding) -> String {
-    let trials = counted(finding.trials.len() as u64, "trial");
+    let trials = counted(finding.count as u64, "trial");
     let rate = finding.rate * 100.0;
     format!(
         "{}  {:<12}  {}  ({trials}, {rate:.0} %)",
@@ -158,11 +163,11 @@ fn others_in_group<'a>(
 }
 
 fn show(args: &FindingsShowArgs) -> Result<Done, Failure> {
-    let trials = store::read(&args.results.root)?;
-    let mut found = find_among(trials.clone(), &args.results.root, &args.id).map_err(input)?;
-    let mut finding = found.remove(0).with_common(trials.iter());
+    let ledger = ResultsLedger::read(&args.results.root)?;
+    let mut found = ledger.find(&args.id).map_err(input)?;
+    let mut finding = found.remove(0);
     let known = KnownFindings::read(&args.known).map_err(input)?;
-    let all = listing(&args.results.root, &trials, &known);
+    let all = listing(&ledger, &known);
     let parts = Vec::from_iter(
         all.iter()
             .filter(|one| one.finding.signature == finding.signature),
@@ -215,14 +220,17 @@ fn show(args: &FindingsShowArgs) -> Result<Done, Failure> {
         Vec::from_iter(open.map(|one| one.status()).filter(|text| !text.is_empty())),
     );
     let accepted = parts.iter().filter_map(|one| {
-        let trials = counted(one.finding.trials.len() as u64, "trial");
+        let trials = counted(one.finding.count as u64, "trial");
         Some(format!("{} ({trials})", one.accepted.as_ref()?.reason()))
     });
     add("accepted", accepted.collect());
     add("first", vec![minute(finding.first)]);
     add("last", vec![minute(finding.last)]);
     add("build", finding.builds.iter().cloned().collect());
-    add("formerly", Vec::from_iter(finding.earlier_ids()));
+    add(
+        "formerly",
+        Vec::from_iter((!finding.id.eq_ignore_ascii_case(&args.id)).then(|| args.id.clone())),
+    );
     let to_copy = [
         ("shortest", finding.shortest.clone()),
         ("report", run.report_html().display().to_string()),
@@ -230,7 +238,7 @@ fn show(args: &FindingsShowArgs) -> Result<Done, Failure> {
     ];
     if let Some(mut screen) = Screen::of_output() {
         let id = TonedText::new(&finding.id, Tone::Bold);
-        let trials = counted(finding.trials.len() as u64, "trial");
+        let trials = counted(finding.count as u64, "trial");
         screen.hanging(0, &[id], finding.title.clone());
         screen.prose(format!(
             "Severity: {}. Seen in {trials} ({:.0} %).",
@@ -257,17 +265,13 @@ fn show(args: &FindingsShowArgs) -> Result<Done, Failure> {
 
 fn accept(args: FindingsAcceptArgs) -> Result<Done, Failure> {
     let results = &args.results.root;
-    let trials = store::read(results)?;
+    let ledger = ResultsLedger::read(results)?;
     let mut findings = match &args.id {
-        Some(id) => find_among(trials.clone(), results, id).map_err(input)?,
-        None => tracked::findings(trials.iter()),
+        Some(id) => ledger.find(id).map_err(input)?,
+        None => ledger.all_findings(),
     };
     if args.group {
-        let all = listing(
-            results,
-            &trials,
-            &KnownFindings::read(&args.known).map_err(input)?,
-        );
+        let all = listing(&ledger, &KnownFindings::read(&args.known).map_err(input)?);
         let others = Vec::from_iter(findings.iter().flat_map(|one| others_in_group(one, &all)));
         findings.extend(
             others
@@ -296,7 +300,7 @@ fn accept(args: FindingsAcceptArgs) -> Result<Done, Failure> {
         for consequence in finding.consequences() {
             println!("  also accepted: {consequence}");
         }
-        if let Some(how) = unmasking_advice(&finding, &trials) {
+        if let Some(how) = unmasking_advice(&finding, ledger.totals()) {
             println!("  {how}");
         }
     }

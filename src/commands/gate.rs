@@ -15,6 +15,7 @@ use keyquake_campaigns::gate::parts::of_shard;
 use keyquake_campaigns::gate::plans::GatePlan;
 use keyquake_campaigns::gate::queue::GateQueue;
 use keyquake_campaigns::gate::report::{GateReport, Problem, ProblemKind};
+use keyquake_campaigns::gate::retention::free_space;
 use keyquake_campaigns::gate::session::{GateWork, INTERRUPTED, TIME_LIMIT};
 use keyquake_campaigns::gate::stage::WrongStage;
 use keyquake_campaigns::gate::{TEMPLATES, page};
@@ -199,6 +200,9 @@ fn run(
     let mut report = decide(&work, scope, known.read());
     report.command = gate.command();
     report.part = part.filter(|_| !shard.is_unsharded());
+    if let Err(error) = free_space(results, file.keep, known.read(), &report) {
+        warn(keyquake_runner::with_causes(&error));
+    }
     // If a failed gate started over, retrying could pass an intermittent regression.
     if report.verdict == Verdict::Valid {
         cache.finish();

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use keyquake_results::{ListedRun, RunInfo, Runs, invariant_label};
+use keyquake_results::{ListedRun, RunInfo, Runs, invariant_label, size};
 use keyquake_terminal::screen::{Screen, Tone, TonedText};
 use rayon::iter::{IntoParallelRefIterator, ParallelIterator};
 use serde::Serialize;
@@ -137,16 +137,6 @@ fn ago(timestamp: Timestamp) -> String {
 fn minutes(time: Duration) -> String {
     let seconds = Duration::from_secs(time.as_secs_f64().round() as u64);
     humantime::format_duration(seconds).to_string()
-}
-
-/// Formats a size: `850 kB`, `12 MB`, `1.3 GB`.
-pub fn size(bytes: u64) -> String {
-    let bytes = bytes as f64;
-    match bytes {
-        _ if bytes < 999.5e3 => format!("{:.0} kB", bytes / 1e3),
-        _ if bytes < 999.5e6 => format!("{:.0} MB", bytes / 1e6),
-        _ => format!("{:.1} GB", bytes / 1e9),
-    }
 }
 
 #[cfg(test)]

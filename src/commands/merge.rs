@@ -1,21 +1,18 @@
 //! `keyquake merge`: combines the results that several hosts uploaded to a share (a directory or S3 prefix).
 
 use anyhow::anyhow;
-use keyquake_campaigns::campaign::merge::{
-    deciding, fetch_runs, free_space, join_records, summaries,
-};
-use keyquake_campaigns::campaign::session::CampaignResults;
+use keyquake_campaigns::campaign::merge::{MergedCampaigns, SharedCampaigns};
+use keyquake_campaigns::campaign::page;
 use keyquake_campaigns::campaign::summary::CampaignSummary;
-use keyquake_campaigns::campaign::{output, page};
+use keyquake_campaigns::findings::catch_up::WORK_DIR;
 use keyquake_campaigns::findings::known::KnownFindings;
-use keyquake_campaigns::findings::store::{TrialStore, WORK_DIR};
+use keyquake_campaigns::findings::store::TrialStore;
 use keyquake_campaigns::share::kind::JobKind;
 use keyquake_campaigns::share::store::ShareStore;
 use keyquake_campaigns::{gate, repeat};
 use keyquake_judge::Verdict;
 use keyquake_results::{counted, shell_quote};
 use keyquake_terminal::screen::print_markdown;
-use keyquake_trials::clock;
 use keyquake_trials::work_dir::WorkDir;
 use serde::Serialize;
 
@@ -69,9 +66,9 @@ fn merge_replay(args: &MergeArgs, share_store: &ShareStore, job: &str) -> Result
 
 fn merge_campaigns(args: &MergeArgs, share_store: &ShareStore) -> Result<Done, Failure> {
     let known = KnownFindings::read(&args.known).map_err(input)?;
-    let found = CampaignResults::read(share_store, None, |trials| trials)?;
+    let mut shared = SharedCampaigns::open(share_store)?;
     let name = share_store.name();
-    if found.sessions.is_empty() && found.damaged.is_empty() {
+    if shared.found.sessions.is_empty() && shared.found.damaged.is_empty() {
         return Err(input(anyhow!(
             "{name} contains no results; upload results with `keyquake campaign FILE --share {name}`"
         )));
@@ -79,32 +76,30 @@ fn merge_campaigns(args: &MergeArgs, share_store: &ShareStore) -> Result<Done, F
     let results = args.results.root.as_path();
     let work_dir = WorkDir::open(results, WORK_DIR, "campaign or merge")?;
     let mut store = TrialStore::open(results, &work_dir)?;
+    let MergedCampaigns {
+        deciding,
+        trials,
+        mut missing,
+    } = shared.merge(args.job.as_deref(), &known, &mut store, &work_dir)?;
+    let found = &shared.found;
     eprintln!(
-        "merging {} from {} into {}",
-        counted(found.trials.len() as u64, "trial"),
-        counted(found.sessions.len() as u64, "session"),
+        "merged {} from {} into {}",
+        counted(trials, "trial"),
+        counted(found.sessions.len(), "session"),
         results.display()
     );
-    join_records(&found, &mut store)?;
-    let mut missing = fetch_runs(share_store, &found, &known, &mut store, &work_dir, results)?;
     missing.extend(found.damaged.iter().map(ToString::to_string));
     for what in &missing {
         eprintln!("warning: skipped {what}");
     }
-    let summaries = summaries(&found, &known, clock::timestamp());
-    let mut pages = Vec::new();
-    for (_, summary) in &summaries {
-        pages.push((&summary.job, output::write(results, summary)?));
-    }
-    if let Err(error) = free_space(share_store, &found) {
+    if let Err(error) = shared.free_space(store.totals()) {
         eprintln!("warning: {}", keyquake_runner::with_causes(&error));
     }
     work_dir.end();
-    let jobs = deciding(&summaries, args.job.as_deref());
-    let names: Vec<&str> = summaries
-        .iter()
-        .filter_map(|(_, summary)| summary.job.as_deref())
-        .collect();
+    let jobs = Vec::from_iter(deciding.iter().map(|(summary, _)| summary));
+    let mut names = Vec::from_iter(found.sessions.iter().map(|one| one.part.job.as_str()));
+    names.sort_unstable();
+    names.dedup();
     if let Some(job) = args.job.as_ref().filter(|_| jobs.is_empty()) {
         let error = anyhow!("unknown job {job} in {name}");
         return Err(input(keyquake_plan::names::unknown(error, job, &names)));
@@ -130,14 +125,12 @@ fn merge_campaigns(args: &MergeArgs, share_store: &ShareStore) -> Result<Done, F
         println!("{}", serde_json::to_string_pretty(&merged)?);
         return Ok(Done::Stored(verdict));
     }
-    for summary in jobs {
-        let page = pages
-            .iter()
-            .find(|(job, _)| *job == &summary.job)
-            .map_or(String::new(), |(_, page)| {
-                format!("\nsummary  {}", page.display())
-            });
-        print_markdown(&format!("{}{page}", page::markdown(summary)));
+    for (summary, page) in &deciding {
+        print_markdown(&format!(
+            "{}\nsummary  {}",
+            page::markdown(summary),
+            page.display()
+        ));
     }
     Ok(Done::Stored(verdict))
 }

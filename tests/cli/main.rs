@@ -37,6 +37,7 @@ mod output;
 mod packed_runs;
 mod plaintext;
 mod recorded;
+mod releases;
 mod repeat;
 mod saved_verdicts;
 mod scenarios;

@@ -3,10 +3,12 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-use keyquake_campaigns::findings::store::{TrialStore, WORK_DIR};
+use keyquake_campaigns::findings::catch_up::WORK_DIR;
+use keyquake_campaigns::findings::retention::Retention;
+use keyquake_campaigns::findings::store::TrialStore;
 use keyquake_test_support::{Scene, recorded};
-use keyquake_trials::TrialNote;
 use keyquake_trials::work_dir::WorkDir;
+use keyquake_trials::{TrialNote, TrialOrigin};
 
 /// The outage that is missing from the stored verdict of `two-outages`.
 const HIDDEN: &str = "F-53hc";
@@ -97,10 +99,20 @@ fn a_campaign_deletes_only_the_data_of_trials() {
     let [by_hand, trial] = ["valid", "valid-cutovers"].map(|name| recorded::unpack(name, &results));
     TrialNote::default().write(&trial).unwrap();
     let campaign = WorkDir::open(&results, WORK_DIR, "campaign").unwrap();
-    TrialStore::open(&results, &campaign)
+    let retention = Retention {
+        keep: 0,
+        known: &Default::default(),
+        by: TrialOrigin::Campaign,
+        needed: [].into(),
+    };
+    let left = retention
+        .apply(&mut TrialStore::open(&results, &campaign).unwrap())
         .unwrap()
-        .free_space(0)
         .unwrap();
+    assert!(
+        left.contains("never deleted: runs that you started ("),
+        "{left}"
+    );
     assert_eq!(
         [by_hand, trial].map(|run| run.join("history.kqh").exists()),
         [true, false]

@@ -12,6 +12,7 @@ mod new_findings;
 mod previous_release;
 mod regressions;
 mod repeat;
+mod retention;
 mod samples;
 mod shards;
 
@@ -41,6 +42,9 @@ fn main() -> ExitCode {
         campaign::the_example_runs_without_a_file_and_counts_only_evidence,
         campaign::an_interrupted_campaign_is_not_valid,
         previous_release::the_waiver_of_a_script_covers_one_gate,
+        retention::a_campaign_stays_within_keep_and_forgets_nothing,
+        retention::the_summary_says_what_exceeds_keep,
+        retention::a_finding_uses_another_run_once_its_shortest_is_deleted,
         campaign::trials_start_until_the_deadline,
         campaign::a_violation_that_was_not_repeated_is_a_gap,
         campaign::an_inconclusive_trial_is_repeated_alone,

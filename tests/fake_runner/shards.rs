@@ -227,7 +227,7 @@ pub fn sessions_keep_the_released_layout(cli: &FakeCli) {
             "jobs/a",
             "/session.json",
             Some("runs"),
-            "campaign system command machine trials keep words notes coverage",
+            "campaign system command machine trials keep words notes",
         ),
         (
             "gate gate.toml --job b",

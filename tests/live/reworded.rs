@@ -108,7 +108,7 @@ fn recheck(scene: &Scene) -> (Value, Vec<Value>) {
     }
     let findings = scene.run(&["findings", "--json"]).json();
     let findings = findings.as_array().expect("findings").iter();
-    let ids = findings.flat_map(|one| [one["id"].clone(), one["former"].clone()]);
+    let ids = findings.flat_map(|one| [one["id"].clone(), one["sighting"]["earlier"].clone()]);
     (read(), ids.collect())
 }
 

@@ -51,8 +51,8 @@ pub fn markdown(finding: &TrackedFinding, run: &RunDir) -> String {
     }
     let _ = writeln!(
         text,
-        "Occurred in {} ({:.1} % of all trials on this store), between {} and {}.\n",
-        counted(finding.trials.len() as u64, "trial"),
+        "Occurred in {} ({:.1} % of those that could show it), between {} and {}.\n",
+        counted(finding.count as u64, "trial"),
         finding.rate * 100.0,
         minute(finding.first),
         minute(finding.last)

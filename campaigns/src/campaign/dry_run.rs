@@ -18,7 +18,8 @@ use serde::Serialize;
 use super::file::CampaignFile;
 use super::named::{Untried, by_kind};
 use super::nightly::TRIAL_OVERHEAD;
-use crate::findings::store::{self, of_system};
+use crate::findings::catch_up::ResultsLedger;
+use crate::findings::usage::KeptFiles;
 
 #[derive(Debug, Serialize)]
 pub struct DryRun {
@@ -59,7 +60,7 @@ pub struct PlannedTrial {
 pub struct DiskUse {
     /// The mean size of the stored trials that tested the same store, or `None` if there are none.
     pub of_trial: Option<u64>,
-    /// The limit on the total size of stored trial data. Data beyond this limit is deleted.
+    /// The limit on the size of the results directory.
     pub keep: u64,
     pub free: Option<u64>,
 }
@@ -78,10 +79,16 @@ impl PlannedTrial {
 impl DiskUse {
     /// Fails if the real command could not store its results.
     pub fn of(file: &CampaignFile, results: &Path) -> anyhow::Result<DiskUse> {
-        let trials = store::read(results)?;
-        let sizes: Vec<u64> = of_system(trials.iter(), file.system)
-            .filter_map(|trial| trial.data_bytes)
-            .collect();
+        let (ledger, system) = (ResultsLedger::read(results)?, file.system.to_string());
+        let rows = ledger
+            .totals()
+            .rows
+            .values()
+            .filter(|row| ledger.totals().key(row).system == system);
+        let whole = rows
+            .filter_map(|row| row.usage)
+            .filter(|usage| usage.kept != KeptFiles::Report);
+        let sizes = Vec::from_iter(whole.map(|usage| usage.bytes));
         let mean = sizes.iter().sum::<u64>().checked_div(sizes.len() as u64);
         // The results directory may not exist yet, so use its nearest existing ancestor.
         let absolute = std::path::absolute(results)?;

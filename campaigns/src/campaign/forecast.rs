@@ -21,7 +21,7 @@ impl FindingForecast {
     pub fn of(findings: &[ListedFinding], trials: usize, more: usize) -> Option<FindingForecast> {
         let mut counts: BTreeMap<_, usize> = BTreeMap::new();
         for ListedFinding { finding, .. } in findings {
-            *counts.entry(&finding.signature).or_default() += finding.trials.len();
+            *counts.entry(&finding.signature).or_default() += finding.count;
         }
         let [once, twice] =
             [1, 2].map(|times| counts.values().filter(|count| **count == times).count());

@@ -14,8 +14,9 @@ const SHOWN: usize = 200;
 
 pub struct CampaignPage<'a> {
     pub findings: Vec<&'a ListedFinding>,
-    /// The number of trials of this campaign and of the previous one, or 0 if there is none.
-    pub trials: [usize; 2],
+    pub has_campaign: bool,
+    /// Whether the campaign before this one had any trials.
+    pub has_previous: bool,
     /// The URLs of a finding and of a run, if they have a page.
     pub finding_url: &'a dyn Fn(&ListedFinding) -> Option<String>,
     pub run_url: &'a dyn Fn(&str) -> Option<String>,
@@ -34,6 +35,8 @@ impl CampaignPage<'_> {
         let (absent, earlier): (Vec<_>, Vec<_>) = without_duplicates(unseen.into_iter())
             .into_iter()
             .partition(|one| one.previously > 0);
+        let (absent, untested): (Vec<_>, Vec<_>) =
+            absent.into_iter().partition(|one| one.could_show[0] > 0);
         html! {
             header {
                 h1 {
@@ -52,6 +55,7 @@ impl CampaignPage<'_> {
             main {
                 @for (title, findings) in seen_lists(seen.into_iter()) { (self.list(title, &findings)) }
                 (self.list("Not seen again", &absent))
+                (self.list("Not tested", &untested))
                 (live)
                 @for one in &campaign.tables { (table(&one.title, &one.heads, &one.rows, self.run_url)) }
                 (self.list("Earlier findings", &earlier))
@@ -73,7 +77,7 @@ impl CampaignPage<'_> {
             "Trials",
             "Previous campaign",
         ];
-        let heads = &heads[..heads.len() - usize::from(self.trials[1] == 0)];
+        let heads = &heads[..heads.len() - usize::from(!self.has_previous)];
         html! {
             @if !findings.is_empty() {
                 h2 { (title) " " span.tag {
@@ -98,7 +102,13 @@ impl CampaignPage<'_> {
 
     fn row(&self, one: &ListedFinding, is_first: bool) -> Markup {
         let (finding, status) = (&one.finding, one.status());
-        let [trials, previous] = self.trials;
+        let share = |shown: usize, of: usize| {
+            if of == 0 {
+                "not tested".to_owned()
+            } else {
+                format!("{shown} of {of}")
+            }
+        };
         html! {
             tr {
                 th.nowrap scope="row" { a.id href=[(self.finding_url)(one)] { (finding.id) } }
@@ -111,9 +121,9 @@ impl CampaignPage<'_> {
                     }
                 }
                 td.nowrap data-name="Trials" {
-                    @if trials > 0 { (one.tonight) " of " (trials) } @else { (finding.trials.len()) " in total" }
+                    @if self.has_campaign { (share(one.tonight, one.could_show[0])) } @else { (finding.count) " in total" }
                 }
-                @if previous > 0 { td.nowrap data-name="Previous campaign" { (one.previously) " of " (previous) } }
+                @if self.has_previous { td.nowrap data-name="Previous campaign" { (share(one.previously, one.could_show[1])) } }
             }
         }
     }

@@ -43,6 +43,9 @@ pub struct CampaignNotes {
     pub avoided: BTreeSet<AvoidedCombination>,
     pub build: Option<BuildChange>,
     pub comparisons: BuildComparisons,
+    /// What remains in the results directory, if that exceeds `keep`.
+    #[serde(skip)]
+    pub over_keep: Option<String>,
 }
 
 /// Returns the trials without duplicates, so that a trial and its repetition count as one. The repetition is kept if

@@ -1,7 +1,7 @@
 //! The trial queue of a campaign. Trials are chosen one at a time, stored with the other runs, and recorded in the
 //! ledger.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -16,7 +16,7 @@ use keyquake_trials::plan_features::features;
 use keyquake_trials::progress::{log, print_timestamped};
 use keyquake_trials::title::title;
 use keyquake_trials::work_dir::keep;
-use keyquake_trials::{Coverage, JobShard, TrialNote, TrialRecord, clock};
+use keyquake_trials::{Coverage, JobShard, TrialNote, TrialOrigin, TrialRecord, clock};
 
 use super::avoidance::Avoidance;
 use super::backoff::FailureBackoff;
@@ -24,17 +24,18 @@ use super::batches::RepeatBatches;
 use super::chooser::Chooser;
 use super::file::CampaignFile;
 use super::fixed::FixedTrials;
-use super::history::StoredCampaign;
 use super::inconclusive::CampaignNotes;
 use super::named::{Named, NamedKind};
 use super::new_findings::NewFindings;
 use super::output;
 use super::progress::how;
 use super::session::CampaignWork;
-use super::summary::CampaignSummary;
+use super::summary::{CampaignSummary, SummarizedCampaign};
 use crate::findings::known::KnownFile;
 use crate::findings::masking::companion;
-use crate::findings::store::{TrialStore, of_system};
+use crate::findings::retention::Retention;
+use crate::findings::store::TrialStore;
+use crate::findings::totals::CampaignId;
 use crate::findings::tracked::TrackedFinding;
 use crate::share::uploads::Uploads;
 
@@ -57,6 +58,8 @@ pub struct TrialReason {
     pub fixed: Option<PathBuf>,
     /// The job and shard that the trial belongs to.
     pub part: Option<JobShard>,
+    /// The start of the campaign.
+    pub campaign: Option<Timestamp>,
 }
 
 /// The trial queue of a campaign. It chooses trials and records their results until the deadline.
@@ -66,6 +69,8 @@ pub struct CampaignQueue<'a> {
     pub chooser: Chooser<'a>,
     pub coverage: Coverage,
     pub store: TrialStore,
+    /// The records of this campaign's trials, by ID.
+    pub trials: BTreeMap<String, TrialRecord>,
     pub results: &'a Path,
     /// The number of running trials.
     pub running: usize,
@@ -80,7 +85,7 @@ pub struct CampaignQueue<'a> {
     pub has_found: bool,
     /// The findings of this campaign that are not accepted.
     pub open: Vec<TrackedFinding>,
-    pub previous: Option<StoredCampaign>,
+    pub previous: Option<CampaignId>,
     pub avoidance: Avoidance,
     /// The command line that started the campaign.
     pub command: String,
@@ -102,34 +107,20 @@ impl CampaignQueue<'_> {
 
     /// Returns the results so far, using the current contents of the known-findings file.
     pub fn summary(&mut self) -> CampaignSummary {
-        let trials: Vec<&TrialRecord> = of_system(self.store.trials(), self.file.system).collect();
-        let tonight: Vec<&TrialRecord> = trials
-            .iter()
-            .filter(|one| one.started >= self.began)
-            .copied()
-            .collect();
-        let is_previous = |trial: &&TrialRecord| {
-            self.previous
-                .as_ref()
-                .is_some_and(|one| one.contains(trial))
-        };
-        let previous = Vec::from_iter(trials.iter().copied().filter(is_previous));
-        let coverage = self.coverage.summary();
         self.notes.waiting = self.waiting().cloned().collect();
         self.notes.is_partial = self
             .part
             .as_ref()
             .is_some_and(|part| !part.shard.is_unsharded());
-        let known = self.known.read();
-        let summary = CampaignSummary::of(
-            &trials,
-            &tonight,
-            &previous,
-            self.began,
-            &self.notes,
-            known,
-            coverage,
-        );
+        let campaign = SummarizedCampaign {
+            system: &self.file.system.to_string(),
+            began: self.began,
+            until: Timestamp::MAX,
+            trials: &Vec::from_iter(self.trials.values()),
+            previous: self.previous.as_ref(),
+            notes: &self.notes,
+        };
+        let summary = CampaignSummary::of(&campaign, &self.store, self.known.read());
         CampaignSummary {
             command: self.command.clone(),
             part: self.part.clone(),
@@ -148,20 +139,37 @@ impl CampaignQueue<'_> {
             print_timestamped(format_args!("warning: {}", with_causes(&error)));
         }
         if let Some(uploads) = &mut self.uploads {
-            uploads.update(None, |work| {
-                work.notes.clone_from(&self.notes);
-                work.coverage.clone_from(&summary.coverage);
-            });
+            uploads.update(None, |work| work.notes.clone_from(&self.notes));
         }
         self.open = summary.open.iter().map(|one| one.finding.clone()).collect();
-        let trials: Vec<&TrialRecord> = of_system(self.store.trials(), self.file.system).collect();
         let known = summary.known.iter();
-        let companions = known.filter_map(|one| companion(&one.finding, &trials));
+        let companions = known.filter_map(|one| companion(&one.finding, self.store.totals()));
         self.avoidance.of_accepted = companions.map(|one| one.feature).collect();
         if self.new_findings.announce(&summary, self.results) && self.until_found {
             self.has_found = true;
             self.stop.stop("a new finding");
         }
+    }
+
+    /// Returns the reason for a trial of this campaign, without a plan's details.
+    pub fn reason(&self) -> TrialReason {
+        TrialReason {
+            part: self.part.clone(),
+            campaign: Some(self.began),
+            ..TrialReason::default()
+        }
+    }
+
+    /// Deletes what exceeds `keep`, or would fill the disk.
+    pub fn free_space(&mut self) -> anyhow::Result<()> {
+        let retention = Retention {
+            keep: self.file.keep,
+            known: self.known.read(),
+            by: TrialOrigin::Campaign,
+            needed: BTreeSet::new(),
+        };
+        self.notes.over_keep = retention.apply(&mut self.store)?;
+        Ok(())
     }
 
     /// Registers a trial whose result will be passed to [`TrialQueue::done`].
@@ -193,7 +201,7 @@ impl CampaignQueue<'_> {
     /// Waits until the disk of the results has space. Returns false if the campaign ends first.
     fn wait_for_space(&mut self) -> anyhow::Result<bool> {
         if check_space(self.results).is_err() {
-            self.store.free_space(self.file.keep)?;
+            self.free_space()?;
         }
         let Err(full) = check_space(self.results) else {
             return Ok(true);
@@ -224,10 +232,7 @@ impl CampaignQueue<'_> {
             let next = self.repeats.pop_front();
             return Ok(next.map_or(NextTrial::Nothing, NextTrial::Alone));
         }
-        let mut about = TrialReason {
-            part: self.part.clone(),
-            ..TrialReason::default()
-        };
+        let mut about = self.reason();
         let plan = match self.fixed.due() {
             Some(due) => {
                 about.named = [Named::new(NamedKind::Plan, due.file.display())].into();
@@ -290,6 +295,7 @@ impl TrialQueue for CampaignQueue<'_> {
             repeats: repeats.clone(),
             plan: fixed.as_ref().map(|file| file.display().to_string()),
             part: part.clone(),
+            campaign: trial.about.campaign,
             ..TrialNote::default()
         };
         examine(finished, note)
@@ -303,8 +309,7 @@ impl TrialQueue for CampaignQueue<'_> {
     }
 
     fn results(&self) -> String {
-        let trials = self.store.trials();
-        let done = trials.filter(|trial| trial.started >= self.began).count();
+        let done = self.trials.len();
         let (reached, all) = self.chooser.agenda.progress();
         format!(
             "{done} done, {}, {reached} of {all} situations reached, ends at {}",
@@ -327,7 +332,7 @@ impl TrialQueue for CampaignQueue<'_> {
             Ok(Some(examined)) => examined,
             Ok(None) => return Ok(()),
             Err(reason) => {
-                self.store.free_space(self.file.keep)?;
+                self.free_space()?;
                 self.coverage.in_vain(&features);
                 print_timestamped(format_args!("a trial failed: {reason}"));
                 self.failed(&reason);
@@ -345,7 +350,10 @@ impl TrialQueue for CampaignQueue<'_> {
         }
         let mut new_triggers = Vec::new();
         // A plan that runs repeatedly would make all of its conditions look necessary.
-        if record.note.counts && trial.about.fixed.is_none() && !self.is_counted(&record) {
+        if record.note.counts
+            && trial.about.fixed.is_none()
+            && !self.store.totals().is_counted(&record)
+        {
             new_triggers = self.avoidance.add(&trial.plan, record.disruptions.clone());
             self.notes.avoided = self.avoidance.combinations().into_iter().collect();
         }
@@ -353,22 +361,21 @@ impl TrialQueue for CampaignQueue<'_> {
             self.repeat(&record, trial.plan, trial.about);
         }
         keep(&run_dir, self.results)?;
-        if !self.is_counted(&record) {
+        if !self.store.totals().is_counted(&record) {
             self.coverage.add(&record);
             self.chooser.agenda.add(&record);
         }
-        // Free disk space first, or writing the record to the ledger could fail.
-        self.store.free_space(self.file.keep)?;
-        self.store.put(record.clone())?;
+        self.store.put(&record)?;
         if let Some(uploads) = &mut self.uploads {
             uploads.update(Some(&record), |work| work.trials += 1);
         }
-        self.store.free_space(self.file.keep)?;
+        self.free_space()?;
         match record.verdict {
             None => self.failed(record.failure()),
             Some(_) => self.backoff.ran(),
         }
         log(format_args!("{} {}", record.id, how(&record)));
+        self.trials.insert(record.id.clone(), record);
         for message in new_triggers {
             print_timestamped(format_args!("{message}"));
         }

@@ -4,16 +4,17 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use keyquake_results::document;
+use keyquake_results::{document, write_atomically};
 use keyquake_trials::TRIAL_NOTE;
 use maud::Markup;
 
 use super::history::StoredCampaign;
 use super::html::CampaignPage;
-use super::page::{SUMMARIES, headline, markdown, tested};
+use super::page::{headline, markdown, tested};
 use super::section::report_url;
 use super::stored::StoredSummary;
 use super::summary::CampaignSummary;
+use crate::findings::catch_up::SUMMARIES;
 
 /// Writes the summary in all formats, each atomically. Returns the path of the HTML page.
 pub fn write(results: &Path, summary: &CampaignSummary) -> anyhow::Result<PathBuf> {
@@ -24,15 +25,8 @@ pub fn write(results: &Path, summary: &CampaignSummary) -> anyhow::Result<PathBu
     };
     let write = |extension: &str, text: String| {
         let path = dir.join(format!("{name}.{extension}"));
-        let part = dir.join(format!(".{name}.{extension}"));
-        let written = fs::create_dir_all(&dir)
-            .and_then(|()| fs::write(&part, text))
-            .and_then(|()| fs::rename(&part, &path));
-        if written.is_err() {
-            // A partial file is useless and wastes disk space.
-            let _ = fs::remove_file(&part);
-        }
-        written.with_context(|| format!("failed to write {}", path.display()))?;
+        fs::create_dir_all(&dir).with_context(|| format!("failed to create {}", dir.display()))?;
+        write_atomically(&path, text.as_bytes())?;
         anyhow::Ok(path)
     };
     write("md", markdown(summary))?;
@@ -58,7 +52,8 @@ fn html(summary: &CampaignSummary, results: &Path) -> String {
         .into_iter()
         .flatten()
         .collect(),
-        trials: summary.counted,
+        has_campaign: true,
+        has_previous: summary.has_previous,
         finding_url: &|one| run_url(&one.finding.shortest),
         run_url: &run_url,
     };

@@ -18,8 +18,6 @@ use crate::findings::origin::FindingOrigin;
 
 /// The length of an abbreviated digest: `sha256:` and 12 digits.
 const DIGEST: usize = 19;
-/// The directory of the summaries, next to the runs.
-pub const SUMMARIES: &str = "campaigns";
 
 /// Returns the tables that describe the campaign as a whole. This excludes the lists of findings.
 pub fn circumstances(summary: &CampaignSummary) -> [Section; 11] {
@@ -173,16 +171,10 @@ pub fn coverage(summary: &CoverageSummary) -> String {
 fn coverage_rows(coverage: &CoverageSummary) -> Vec<Vec<String>> {
     let row = |what: &str, text| vec![what.to_owned(), text];
     let tried = |tried, all| format!("{tried} of {all} ({})", percent(tried, all));
-    let mut rows = vec![
-        row(
-            "feature pairs",
-            tried(coverage.pairs, coverage.pairs_possible),
-        ),
-        row(
-            "feature triples",
-            tried(coverage.triples, coverage.triples_possible),
-        ),
-    ];
+    let mut rows = vec![row(
+        "feature pairs",
+        tried(coverage.pairs, coverage.pairs_possible),
+    )];
     if let Some(Gap { pair, last }) = &coverage.oldest_gap {
         let last = last.map_or("never covered".to_owned(), |last| {
             format!("last covered {}", minute(last))
@@ -266,6 +258,7 @@ pub(super) fn outlook(summary: &CampaignSummary) -> impl Iterator<Item = String>
     reach::headline(&summary.situations)
         .into_iter()
         .chain(forecast)
+        .chain(summary.over_keep.clone())
 }
 
 /// Returns the two lines at the top of a summary: the verdict with its reason, and the trial counts.

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use keyquake_results::counted;
-use keyquake_trials::TrialRecord;
+use keyquake_trials::situation_totals::{Attempts, SituationTotals};
 use keyquake_trials::situations::{SITUATIONS, Situation};
 use serde::{Deserialize, Serialize};
 
@@ -53,8 +53,8 @@ pub fn applicable(file: &CampaignFile) -> Applicable {
 }
 
 /// Lists the applicable situations, with the blocked and never reached ones first.
-pub fn situations(applicable: &Applicable, trials: &[&TrialRecord]) -> Vec<ListedSituation> {
-    let list = |one: &Situation| Some(listed(one, applicable.get(&one.id)?.as_ref(), trials));
+pub fn situations(applicable: &Applicable, totals: &SituationTotals) -> Vec<ListedSituation> {
+    let list = |one: &Situation| Some(listed(one, applicable.get(&one.id)?.as_ref(), totals));
     let mut all = Vec::from_iter(SITUATIONS.iter().filter_map(list));
     all.sort_by_key(|one| (one.state, !one.is_possible));
     all
@@ -63,18 +63,18 @@ pub fn situations(applicable: &Applicable, trials: &[&TrialRecord]) -> Vec<Liste
 fn listed(
     situation: &Situation,
     obstacle: Option<&String>,
-    trials: &[&TrialRecord],
+    totals: &SituationTotals,
 ) -> ListedSituation {
     let id = &situation.id;
-    let tallies = || trials.iter().map(|trial| trial.tally(id));
+    let total = totals.by_id.get(id).cloned().unwrap_or_default();
     let mut listed = ListedSituation {
         id: id.clone(),
         title: situation.title.clone(),
         state: Reach::Reached,
         is_possible: true,
-        times: tallies().map(|tally| tally.reached).sum(),
-        trials: tallies().filter(|tally| tally.reached > 0).count(),
-        unrecovered: tallies().map(|tally| tally.unrecovered).sum(),
+        times: total.times,
+        trials: total.trials,
+        unrecovered: total.unrecovered,
         blocked_by: Vec::new(),
         reason: None,
         failed_run: None,
@@ -83,36 +83,26 @@ fn listed(
         return listed;
     }
     // The trials in which the event occurred are better evidence than those that only aimed at it.
-    let is_attempt = |trial: &&TrialRecord| match listed.unrecovered {
-        0 => trial.note.aim.as_ref() == Some(id),
-        _ => trial.tally(id).unrecovered > 0,
+    let own = if total.unrecovered > 0 {
+        &total.without_recovery
+    } else {
+        &total.aimed
     };
-    let mut attempts = Vec::from_iter(trials.iter().copied().filter(is_attempt));
-    if attempts.is_empty() {
-        // A trial works on every open situation of its kind, but records only the first one.
-        let failed = |trial: &&TrialRecord| {
-            trial.failed_to_run() && trial.note.kind.as_deref() == Some(situation.kind.name)
-        };
-        attempts.extend(
-            trials
-                .iter()
-                .copied()
-                .filter(failed)
-                .filter(|_| obstacle.is_none()),
-        );
-    }
-    listed.blocked_by = blockers(&attempts);
+    // A trial works on every open situation of its kind, but records only the first one.
+    let of_kind = totals.failed.get(situation.kind.name);
+    let attempts = of_kind
+        .filter(|_| own.trials == 0 && obstacle.is_none())
+        .unwrap_or(own);
+    listed.blocked_by = blockers(attempts);
     listed.state = if listed.blocked_by.is_empty() {
         Reach::NeverReached
     } else {
         Reach::Blocked
     };
-    listed.is_possible = obstacle.is_none() || !attempts.is_empty();
-    let count = counted(attempts.len() as u64, "trial");
-    let failed = Vec::from_iter(attempts.iter().filter(|trial| trial.failed_to_run()));
-    listed.failed_run = failed.last().map(|trial| trial.id.clone());
-    let failed = failed.len();
-    listed.reason = Some(if attempts.is_empty() {
+    listed.is_possible = obstacle.is_none() || attempts.trials > 0;
+    let (count, failed) = (counted(attempts.trials, "trial"), attempts.failed);
+    listed.failed_run.clone_from(&attempts.last_failed);
+    listed.reason = Some(if attempts.trials == 0 {
         obstacle
             .map_or(
                 "no trial has aimed at it yet; allow more time",
@@ -121,11 +111,11 @@ fn listed(
             .to_owned()
     } else if listed.unrecovered > 0 {
         format!("the event occurred in {count}, but the node did not serve again")
-    } else if failed == attempts.len() {
+    } else if failed == attempts.trials {
         format!("{count} aimed at it, but failed to run")
     } else if failed > 0 {
         format!("{count} aimed at it, of which {failed} failed to run")
-    } else if attempts.iter().all(|trial| trial.tried().is_none()) {
+    } else if attempts.conclusive == 0 {
         format!("{count} aimed at it, without a conclusive verdict")
     } else {
         format!("{count} aimed at it, but it did not occur")
@@ -134,18 +124,13 @@ fn listed(
 }
 
 /// Returns the findings that first disrupted each trial, provided that most of the trials were disrupted.
-fn blockers(attempts: &[&TrialRecord]) -> Vec<String> {
-    let mut counts: BTreeMap<&String, usize> = BTreeMap::new();
-    for trial in attempts.iter().filter(|trial| trial.tried().is_some()) {
-        if let Some((id, _)) = trial.disruptions.iter().min_by_key(|(_, entry)| **entry) {
-            *counts.entry(id).or_default() += 1;
-        }
-    }
-    if counts.values().sum::<usize>() * 2 <= attempts.len() {
+fn blockers(attempts: &Attempts) -> Vec<String> {
+    let counts = &attempts.blockers;
+    if counts.values().sum::<usize>() * 2 <= attempts.trials {
         return Vec::new();
     }
-    let mut ids = Vec::from_iter(counts.keys().copied().cloned());
-    ids.sort_by_key(|id: &String| Reverse(counts[&id]));
+    let mut ids = Vec::from_iter(counts.keys().cloned());
+    ids.sort_by_key(|id: &String| Reverse(counts[id]));
     ids
 }
 
@@ -222,6 +207,7 @@ pub fn sections(all: &[ListedSituation]) -> [Section; 2] {
 #[cfg(test)]
 mod tests {
     use keyquake_judge::Verdict;
+    use keyquake_trials::TrialRecord;
     use keyquake_trials::situations::SituationCount;
 
     use super::*;
@@ -250,7 +236,10 @@ mod tests {
 
     fn row(faults: &str, trials: &[&TrialRecord]) -> String {
         let text = format!("format = 1\nsystem = 'vault'\n[combine]\nfaults = [{faults}]");
-        let mut all = situations(&applicable(&CampaignFile::parse(&text).unwrap()), trials);
+        let mut all = situations(
+            &applicable(&CampaignFile::parse(&text).unwrap()),
+            &SituationTotals::of(trials),
+        );
         assert!(all.is_sorted_by_key(|one| one.state));
         assert!(all.iter().all(|one| !one.id.contains("cutover")));
         all.retain(|one| one.id == ID);

@@ -5,48 +5,48 @@
 //! needs no repetition. A campaign that is already violated repeats at most three trials per 45 others, and leaves the
 //! rest to the next campaign.
 
-use std::collections::BTreeSet;
 use std::path::Path;
 
 use keyquake_findings::FindingOccurrence;
 use keyquake_judge::Verdict;
 use keyquake_plan::Plan;
-use keyquake_results::Runs;
 use keyquake_trials::TrialRecord;
 use keyquake_trials::engine::Trial;
 
 use super::nightly::{CampaignQueue, TrialReason};
-use crate::findings::store::of_system;
-use crate::findings::tracked::ConfirmedFindings;
+use crate::findings::totals::TrialRow;
 
+/// The number of trials of earlier campaigns that a campaign may repeat.
+const RESUMED: usize = 30;
 /// The number of repetitions that must fail to reproduce a finding before it is attributed to host load.
 const REPEATS: usize = 2;
 
 /// Returns whether a trial ran concurrently with others, and has a verdict other than valid.
-fn may_be_load(trial: &TrialRecord) -> bool {
-    trial
-        .verdict
-        .is_some_and(|verdict| verdict != Verdict::Valid)
-        && trial.note.parallel > 1
+fn may_be_load(verdict: Option<Verdict>, parallel: u32) -> bool {
+    verdict.is_some_and(|verdict| verdict != Verdict::Valid) && parallel > 1
 }
 
 impl CampaignQueue<'_> {
     /// Schedules the repetitions that an earlier campaign did not have time to run, unless this campaign's file
     /// excludes their plans, or `can_run` rejects them.
     pub fn resume_repeats(&mut self, can_run: impl Fn(&Plan) -> bool) -> anyhow::Result<()> {
+        let (totals, system) = (self.store.totals(), self.file.system.to_string());
+        let is_doubtful = |row: &TrialRow| {
+            row.sightings.is_empty() || row.sightings.iter().any(|one| !totals.is_certain(row, one))
+        };
+        let rows = totals.rows.iter().rev().filter(|(id, row)| {
+            may_be_load(row.verdict, row.parallel)
+                && totals.key(row).system == system
+                && !totals.repeated.contains(*id)
+                && is_doubtful(row)
+        });
         // A run whose directory was deleted cannot be repeated.
-        let may_need =
-            |trial: &&TrialRecord| may_be_load(trial) && self.results.join(&trial.id).is_dir();
-        let of_store = of_system(self.store.trials(), self.file.system);
-        let trials: Vec<TrialRecord> = of_store.filter(may_need).cloned().collect();
-        for trial in trials {
-            let Ok(run_dir) = Runs::at(self.results).find(&trial.id) else {
-                continue;
-            };
+        let trials = rows.filter_map(|(id, _)| Some((self.store.run(id)?, self.store.record(id)?)));
+        for (run_dir, trial) in Vec::from_iter(trials.take(RESUMED)).into_iter().rev() {
             if self.needs_repeat(&trial) {
                 let plan = Plan::parse(&run_dir.read_plan()?)?;
                 if self.includes(&trial, &plan) && can_run(&plan) {
-                    self.repeat(&trial, plan, TrialReason::default());
+                    self.repeat(&trial, plan, self.reason());
                 }
             }
         }
@@ -66,11 +66,7 @@ impl CampaignQueue<'_> {
 
     pub(super) fn repeat(&mut self, trial: &TrialRecord, plan: Plan, reason: TrialReason) {
         let repeats = Some(trial.id.clone());
-        let about = TrialReason {
-            repeats,
-            part: self.part.clone(),
-            ..reason
-        };
+        let about = TrialReason { repeats, ..reason };
         // Time may run out, and an unconfirmed violation matters more than an inconclusive trial.
         if trial.occurrences.is_empty() {
             self.repeats.push_back(Trial { plan, about });
@@ -87,40 +83,25 @@ impl CampaignQueue<'_> {
 
     /// Returns whether host load could explain all findings of a trial, or its inconclusive result.
     pub(super) fn is_doubtful(&self, trial: &TrialRecord) -> bool {
-        let certain = ConfirmedFindings::of(self.store.trials());
-        let is_doubtful = |one: &FindingOccurrence| !certain.has(trial, one);
-        may_be_load(trial) && trial.occurrences.iter().all(is_doubtful)
+        let is_doubtful = |one: &FindingOccurrence| !self.store.totals().is_confirmed(trial, one);
+        may_be_load(trial.verdict, trial.note.parallel) && trial.occurrences.iter().all(is_doubtful)
     }
 
     /// Returns whether a trial that ran concurrently with others must be repeated in isolation. This is the case if it
     /// is inconclusive, or if host load could explain one of its findings and fewer than [`REPEATS`] trials with that
     /// finding have been repeated.
     pub(super) fn needs_repeat(&self, trial: &TrialRecord) -> bool {
-        if !may_be_load(trial) {
+        let totals = self.store.totals();
+        let repeated = || totals.repeated.iter().chain(self.waiting());
+        if !may_be_load(trial.verdict, trial.note.parallel) || repeated().any(|id| *id == trial.id)
+        {
             return false;
         }
-        let done = self
-            .store
-            .trials()
-            .filter_map(|one| one.note.repeats.as_ref());
-        let repeated: BTreeSet<&String> = done.chain(self.waiting()).collect();
-        if repeated.contains(&trial.id) {
-            return false;
-        }
-        let certain = ConfirmedFindings::of(self.store.trials());
         let is_open = |one: &FindingOccurrence| {
-            let trials = self.store.trials();
-            let shown = trials.filter(|other| other.shows(&one.signature));
-            let repeated = shown.filter(|other| repeated.contains(&other.id));
-            !certain.has(trial, one) && repeated.count() < REPEATS
+            let rows = repeated().filter_map(|id| totals.rows.get(id));
+            !totals.is_confirmed(trial, one)
+                && rows.filter(|row| totals.shows(row, &one.signature)).count() < REPEATS
         };
         trial.occurrences.is_empty() || trial.occurrences.iter().any(is_open)
-    }
-
-    /// Returns whether `trial` repeats a trial that is already included in the campaign's results.
-    pub(super) fn is_counted(&self, trial: &TrialRecord) -> bool {
-        let original = trial.note.repeats.as_ref();
-        let mut trials = self.store.trials();
-        trials.any(|one| one.note.counts && original == Some(&one.id))
     }
 }

@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 
 use jiff::Timestamp;
-use keyquake_trials::CoverageSummary;
 use serde::{Deserialize, Serialize};
 
 use super::inconclusive::CampaignNotes;
@@ -39,8 +38,6 @@ pub struct CampaignWork {
     pub words: Untried,
     #[serde(default)]
     pub notes: CampaignNotes,
-    #[serde(default)]
-    pub coverage: CoverageSummary,
 }
 
 impl ShardWork for CampaignWork {
@@ -83,6 +80,7 @@ pub fn notes(
         unused: job.latest().work.notes.unused.clone(),
         situations: notes().flat_map(|notes| notes.situations.clone()).collect(),
         is_partial: false,
+        over_keep: None,
         avoided: notes().flat_map(|notes| notes.avoided.clone()).collect(),
     }
 }
@@ -131,19 +129,6 @@ fn missing(
         .filter(|object| object.is_ours && object.job() == Some(job.name));
     missing.extend(damaged.map(|object| format!("failed to read {}: {}", object.name, object.why)));
     missing
-}
-
-/// Completes the coverage summary `tried` with the number of possible feature pairs and triples. Each shard estimates
-/// these numbers, and the largest estimate is used.
-pub fn coverage(job: &CampaignJob<'_>, tried: CoverageSummary) -> CoverageSummary {
-    let known = || job.sessions.iter().map(|session| &session.work.coverage);
-    let pairs = known().map(|coverage| coverage.pairs_possible).max();
-    let triples = known().map(|coverage| coverage.triples_possible).max();
-    CoverageSummary {
-        pairs_possible: pairs.unwrap_or_default().max(tried.pairs),
-        triples_possible: triples.unwrap_or_default().max(tried.triples),
-        ..tried
-    }
 }
 
 #[cfg(test)]

@@ -6,16 +6,15 @@ use std::time::{Duration, Instant};
 
 use keyquake_findings::stable_hash;
 use keyquake_runner::with_causes;
-use keyquake_systems::SystemName;
 use keyquake_trials::progress::warn;
 use keyquake_trials::work_dir::WorkDir;
-use keyquake_trials::{Coverage, TrialRecord};
 
 use super::file::CampaignFile;
-use super::inconclusive::{CampaignNotes, once};
+use super::inconclusive::CampaignNotes;
 use super::named::Untried;
 use super::session::{CampaignResults, CampaignWork};
-use crate::findings::store::{TrialStore, of_system};
+use crate::findings::store::TrialStore;
+use crate::findings::totals::CampaignId;
 use crate::share::job::SharedJob;
 use crate::share::kind::JobKind;
 use crate::share::quota::{ShareQuota, data_sizes};
@@ -33,24 +32,15 @@ pub struct OpenShare<'a> {
 }
 
 impl<'a> OpenShare<'a> {
-    /// Opens and reads the shared results location, and adds its trials of `system` to `coverage`. Spawns threads. If
+    /// Opens and reads the shared results location, and adds its trials to the totals of `store`. Spawns threads. If
     /// the location is unreachable, this only prints a warning, and results are uploaded later.
     ///
     /// # Errors
     /// If the location cannot be used at all.
-    pub fn open(
-        job: &'a SharedJob,
-        system: SystemName,
-        coverage: &mut Coverage,
-    ) -> anyhow::Result<OpenShare<'a>> {
+    pub fn open(job: &'a SharedJob, store: &mut TrialStore) -> anyhow::Result<OpenShare<'a>> {
         let started = Instant::now();
         let share_store = ShareStore::open(&job.location)?;
-        let read = CampaignResults::read(&share_store, None, |trials| {
-            let of_store: Vec<&TrialRecord> = of_system(trials.iter(), system).collect();
-            let tried = once(&of_store).into_iter();
-            tried.for_each(|trial| coverage.add(trial));
-            trials.iter().map(TrialRecord::for_findings).collect()
-        });
+        let read = CampaignResults::read(&share_store, None, |trials| store.add_others(&trials));
         if let Err(error) = &read {
             let error = with_causes(error);
             warn(format_args!(
@@ -94,12 +84,12 @@ impl<'a> OpenShare<'a> {
     /// Returns the number of trials that this shard ran before it was restarted.
     pub fn trials_before(&self) -> usize {
         let trials = self.found.trials.values();
-        let own = trials.filter(|trial| trial.note.part.as_ref() == Some(&self.job.part));
+        let own = trials.filter(|part| part.as_ref() == Some(&self.job.part));
         own.count()
     }
 
-    /// Starts the upload thread, and queues the results that earlier campaigns could not upload. Adds the trials of all
-    /// hosts to `store`. `configured` contains all values in the campaign file, even those that this host cannot test.
+    /// Starts the upload thread, and queues the results that earlier campaigns could not upload.
+    /// `configured` contains all values in the campaign file, even those that this host cannot test.
     pub fn upload(
         self,
         file: &CampaignFile,
@@ -107,7 +97,7 @@ impl<'a> OpenShare<'a> {
         configured: &Untried,
         results: &Path,
         work_dir: &WorkDir,
-        store: &mut TrialStore,
+        store: &TrialStore,
     ) -> Uploads<CampaignWork> {
         let shard = self.job.part.shard;
         let found = &self.found;
@@ -130,19 +120,23 @@ impl<'a> OpenShare<'a> {
         data.retain(|id, _| shard.owns(stable_hash(id.as_bytes())));
         let keep = file.keep / u64::from(shard.total());
         let mut uploads = Uploader::new(self.share_store, session, results, work_dir)
-            .with_ledger(ShareQuota::new(keep, data, found.trials.values()))
+            .with_ledger(ShareQuota::new(keep, data, store.totals(), |id| {
+                found.trials.contains_key(id)
+            }))
             .start(self.job.clone());
-        let is_missing = |trial: &&TrialRecord| {
-            let is_there = found.trials.contains_key(&trial.id) && found.stored.contains(&trial.id);
-            trial.note.part.is_some() && !is_there && results.join(&trial.id).is_dir()
-        };
+        let totals = store.totals();
+        let missing = totals.rows.iter().filter(|(id, row)| {
+            matches!(totals.key(row).campaign, Some(CampaignId::Job(_)))
+                && !(found.trials.contains_key(*id) && found.stored.contains(*id))
+        });
         // If the uploaded results could not be read, every local trial appears to need uploading. In that case, upload
         // only the trials of this shard.
-        let may_be_missing =
-            |trial: &&TrialRecord| self.is_read || trial.note.part.as_ref() == Some(&self.job.part);
-        let missing = store.trials().filter(is_missing).filter(may_be_missing);
-        missing.for_each(|trial| uploads.update(Some(trial), |work| work.trials += 1));
-        store.add_others(self.found.trials);
+        let missing = missing.filter_map(|(id, _)| store.record(id));
+        for trial in
+            missing.filter(|trial| self.is_read || trial.note.part.as_ref() == Some(&self.job.part))
+        {
+            uploads.update(Some(&trial), |work| work.trials += 1);
+        }
         uploads
     }
 }

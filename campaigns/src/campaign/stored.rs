@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::summary::CampaignSummary;
 
-const FORMAT: u32 = 1;
+pub(super) const FORMAT: u32 = 1;
 
 /// The content of the JSON file. `S` is a [`CampaignSummary`] or a reference to one.
 #[derive(Serialize, Deserialize)]

@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use keyquake_judge::Verdict;
+use keyquake_trials::situation_totals::SituationTotals;
 use keyquake_trials::title::title;
-use keyquake_trials::{CoverageSummary, JobShard, TrialRecord, clock};
+use keyquake_trials::{JobShard, TrialRecord, clock};
 use serde::{Deserialize, Serialize};
 
 use super::avoidance::AvoidedCombination;
@@ -13,9 +14,11 @@ use super::build_change::BuildChange;
 use super::forecast::FindingForecast;
 use super::inconclusive::{CampaignNotes, inconclusive_reasons, once};
 use super::reach::{ListedSituation, never_reached, situations};
+use crate::findings::catch_up::ResultsLedger;
 use crate::findings::known::KnownFindings;
 use crate::findings::listed::{CampaignScope, ListedFinding, list};
 use crate::findings::origin::BuildComparisons;
+use crate::findings::totals::{CampaignId, TrialRow, TrialSet};
 use crate::share::jobs::ShardState;
 
 /// An earlier finding is reported as gone if it did not occur in a campaign, although its past rate predicts at least
@@ -62,15 +65,17 @@ pub struct CampaignSummary {
     /// The other findings that did not occur in this campaign.
     #[serde(skip)]
     pub earlier: Vec<ListedFinding>,
-    /// The number of trials that count toward rates, in this campaign and in the previous one.
+    /// Whether the previous campaign had any trials.
     #[serde(skip)]
-    pub counted: [usize; 2],
+    pub has_previous: bool,
+    /// What remains in the results directory, if that exceeds `keep`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub over_keep: Option<String>,
     /// The situations that apply to the store, with their counts in this campaign.
     #[serde(default)]
     pub situations: Vec<ListedSituation>,
     #[serde(default)]
     pub avoided: BTreeSet<AvoidedCombination>,
-    pub coverage: CoverageSummary,
     /// The faults and settings that the store and the host support but that the campaign file does not use, grouped by
     /// key.
     #[serde(default)]
@@ -167,39 +172,58 @@ pub struct TrialCounts {
     pub parallel: u32,
 }
 
+/// The campaign to summarize.
+pub struct SummarizedCampaign<'a> {
+    pub system: &'a str,
+    pub began: Timestamp,
+    /// Trials that started later are ignored.
+    pub until: Timestamp,
+    pub trials: &'a [&'a TrialRecord],
+    pub previous: Option<&'a CampaignId>,
+    pub notes: &'a CampaignNotes,
+}
+
 impl CampaignSummary {
-    /// Builds the summary. `trials` contains all trials on one store, `tonight` those of this campaign, and
-    /// `previous` those of the one before.
+    /// Builds the summary of a campaign whose trials the ledger includes.
     pub fn of(
-        trials: &[&TrialRecord],
-        tonight: &[&TrialRecord],
-        previous: &[&TrialRecord],
-        started: Timestamp,
-        notes: &CampaignNotes,
+        campaign: &SummarizedCampaign<'_>,
+        ledger: &ResultsLedger,
         known: &KnownFindings,
-        coverage: CoverageSummary,
     ) -> CampaignSummary {
-        let counting = once(tonight);
-        let decided = counting.iter().filter(|one| one.tried().is_some()).count();
+        let SummarizedCampaign {
+            system,
+            began: started,
+            trials: tonight,
+            notes,
+            ..
+        } = *campaign;
+        let (counting, totals) = (once(tonight), ledger.totals());
         let scope = CampaignScope {
             began: Some(started),
-            trials: tonight,
-            previous,
+            trials: TrialSet::of(tonight),
+            previous: totals.campaign(campaign.previous),
             comparisons: notes.comparisons.clone(),
         };
-        let findings = list(trials, known, &scope);
-        let counted = |all: &[&TrialRecord]| all.iter().filter(|one| one.is_rated()).count();
-        let forecast = FindingForecast::of(&findings, counted(trials), counted(tonight));
+        let includes =
+            |row: &TrialRow| row.started <= campaign.until && totals.key(row).system == system;
+        let mut findings = list(ledger.findings(known, &includes), known, &scope);
+        for one in &mut findings {
+            one.finding
+                .trials
+                .retain(|id| scope.trials.ids.contains(id.as_str()));
+        }
+        let rated = totals.store(system).map_or(0, |store| store.rated);
+        let forecast = FindingForecast::of(&findings, rated, scope.trials.rated());
         let (seen, unseen): (Vec<_>, Vec<_>) =
             findings.into_iter().partition(|one| one.tonight > 0);
         let (resolved, earlier) = unseen.into_iter().partition(|one| {
-            one.finding.rate * decided as f64 >= DUE
+            one.finding.rate * one.could_show[0] as f64 >= DUE
                 && seen
                     .iter()
                     .all(|other| other.finding.signature != one.finding.signature)
         });
         let (open, accepted): (Vec<_>, Vec<_>) = seen.into_iter().partition(ListedFinding::is_open);
-        let situations = situations(&notes.situations, &counting);
+        let situations = situations(&notes.situations, &SituationTotals::of(&counting));
         let mut gaps = inconclusive_reasons(&counting, notes);
         gaps.extend(
             never_reached(&situations).filter(|_| !notes.is_partial && !counting.is_empty()),
@@ -226,13 +250,13 @@ impl CampaignSummary {
             known: accepted,
             gone: resolved,
             earlier,
-            counted: [tonight, previous].map(counted),
+            has_previous: scope.previous.rated() > 0,
+            over_keep: notes.over_keep.clone(),
             build: notes.build,
             comparisons: scope.comparisons,
             forecast,
             situations,
             avoided: notes.avoided.clone(),
-            coverage,
             unused: notes.unused.clone(),
             flaky: valid.filter_map(|one| one.note.repeats.clone()).collect(),
             inconclusive: reasons(&counting),
@@ -346,11 +370,32 @@ fn phases(tonight: &[&TrialRecord]) -> Vec<(String, f64)> {
 }
 
 #[cfg(test)]
-mod tests {
-    use keyquake_trials::Coverage;
-
+pub(super) mod tests {
     use super::*;
     use crate::findings::tracked::tests::trial;
+
+    /// Summarizes a campaign that ran the trials from position `first` on.
+    pub fn summary(
+        trials: &[TrialRecord],
+        first: usize,
+        began: Timestamp,
+        notes: &CampaignNotes,
+    ) -> CampaignSummary {
+        let mut ledger = ResultsLedger::load("none".as_ref());
+        trials
+            .iter()
+            .for_each(|trial| ledger.totals_mut().add(trial));
+        let trials = &Vec::from_iter(&trials[first..]);
+        let campaign = SummarizedCampaign {
+            system: "reference",
+            began,
+            until: Timestamp::MAX,
+            trials,
+            previous: None,
+            notes,
+        };
+        CampaignSummary::of(&campaign, &ledger, &KnownFindings::default())
+    }
 
     #[test]
     fn trials_that_failed_to_run_are_in_no_rate() {
@@ -364,23 +409,16 @@ mod tests {
             record
         };
         let trials = Vec::from_iter((9..12).map(failed).chain([trial("ran", &["lost"])]));
-        let trials = Vec::from_iter(&trials);
         let notes = CampaignNotes {
             situations: [("leader-kill-in-rotation".to_owned(), None)].into(),
             ..CampaignNotes::default()
         };
-        let (known, coverage) = (KnownFindings::default(), Coverage::default().summary());
-        let mut summary = CampaignSummary::of(
-            &trials,
-            &trials,
-            &[],
-            Timestamp::UNIX_EPOCH,
-            &notes,
-            &known,
-            coverage,
-        );
+        let mut summary = summary(&trials, 0, Timestamp::UNIX_EPOCH, &notes);
         summary.ended = summary.began + std::time::Duration::from_secs(3600);
-        assert_eq!((summary.open[0].finding.rate, summary.counted[0]), (1.0, 1));
+        assert_eq!(
+            (summary.open[0].finding.rate, summary.open[0].could_show[0]),
+            (1.0, 1)
+        );
         assert_eq!(summary.per_hour(), 1.0);
         let [failure] = &summary.failures[..] else {
             panic!("{:?}", summary.failures);
@@ -394,7 +432,7 @@ mod tests {
             situation.reason.as_deref(),
             Some("3 trials aimed at it, but failed to run")
         );
-        assert_eq!(situation.failed_run.as_deref(), Some("11"));
+        assert_eq!(situation.failed_run.as_deref(), Some("9"));
     }
 
     #[test]
@@ -408,11 +446,7 @@ mod tests {
                 ..trial(&format!("new {id}"), &[])
             });
             let trials: Vec<TrialRecord> = (0..10).map(old).chain(tonight).collect();
-            let (known, notes) = (KnownFindings::default(), CampaignNotes::default());
-            let coverage = Coverage::default().summary();
-            let trials: Vec<&TrialRecord> = trials.iter().collect();
-            let summary =
-                CampaignSummary::of(&trials, &trials[10..], &[], later, &notes, &known, coverage);
+            let summary = summary(&trials, 10, later, &CampaignNotes::default());
             (summary.verdict, summary.gone.len(), summary.gaps.len())
         };
         assert_eq!(night(Some(Verdict::Valid)), (Verdict::Valid, 1, 0));

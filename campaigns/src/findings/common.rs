@@ -1,8 +1,8 @@
 //! Finds the plan features that are common to all occurrences of a finding and unlikely to be a coincidence.
 
-use std::collections::HashSet;
+use keyquake_trials::{Features, is_outcome};
 
-use keyquake_trials::{TrialRecord, is_outcome};
+use super::totals::StoreTotals;
 
 /// The number of times that a finding must have occurred before common features are reported. With only one or two
 /// occurrences, the plans have dozens of features in common by chance.
@@ -22,48 +22,34 @@ pub struct SharedFeature {
     pub(super) without: usize,
 }
 
-/// Returns the features that all trials with these IDs have, if there are enough of those trials.
-pub(super) fn shared_features<'a>(
-    ids: &[String],
-    trials: impl Iterator<Item = &'a TrialRecord>,
+/// Counts the trials with each of the `features` that all `shown` trials of a finding have, if there are enough of those.
+pub(super) fn shared_features(
+    features: &Features,
+    shown: usize,
+    store: &StoreTotals,
 ) -> Vec<SharedFeature> {
-    let ids: HashSet<&String> = ids.iter().collect();
-    // Records from other hosts may have no features.
-    let trials =
-        Vec::from_iter(trials.filter(|trial| trial.is_rated() && !trial.features.is_empty()));
-    let showing = Vec::from_iter(trials.iter().filter(|trial| ids.contains(&trial.id)));
-    if showing.len() < OCCURRENCES_MIN {
-        return Vec::new();
-    }
-    let is_shared = |feature: &&str| {
-        !is_outcome(feature) && showing.iter().all(|trial| trial.features.contains(feature))
-    };
-    let count = |feature| {
-        let with = trials
-            .iter()
-            .filter(|trial| trial.features.contains(feature))
-            .count();
-        SharedFeature {
+    let count = |feature: &'static str| {
+        let with = *store
+            .features
+            .get(feature)
+            .filter(|_| shown >= OCCURRENCES_MIN && !is_outcome(feature))?;
+        Some(SharedFeature {
             feature,
-            shown: showing.len(),
+            shown,
             with,
-            without: trials.len() - with,
-        }
+            without: store.rated - with,
+        })
     };
-    showing[0]
-        .features
-        .iter()
-        .filter(is_shared)
-        .map(count)
-        .collect()
+    features.iter().filter_map(count).collect()
 }
 
-/// Returns the features common to the trials with these IDs, sorted by frequency among all trials, rarest first.
-pub(super) fn common_features<'a>(
-    ids: &[String],
-    trials: impl Iterator<Item = &'a TrialRecord>,
+/// Returns the shared features that are distinctive, rarest first.
+pub(super) fn common_features(
+    features: &Features,
+    shown: usize,
+    store: &StoreTotals,
 ) -> Vec<&'static str> {
-    let mut common = shared_features(ids, trials);
+    let mut common = shared_features(features, shown, store);
     common.retain(|one| {
         (one.with as f64 / (one.with + one.without) as f64).powf(one.shown as f64) <= CHANCE_MAX
     });
@@ -73,28 +59,20 @@ pub(super) fn common_features<'a>(
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::super::aggregate::tests::findings;
+    use super::super::tracked::tests::trial;
 
     #[test]
     fn lists_only_distinctive_features() {
-        let trials = Vec::from_iter((0..20).map(|id| {
-            let features: &[&str] = if id < 4 {
-                &["nodes 3", "step member"]
-            } else {
-                &["nodes 3"]
-            };
-            TrialRecord {
-                id: id.to_string(),
-                features: features.iter().collect(),
-                verdict: Some(keyquake_judge::Verdict::Violated),
-                ..TrialRecord::default()
-            }
-        }));
-        let common = |count: u32| {
-            common_features(
-                &Vec::from_iter((0..count).map(|id| id.to_string())),
-                trials.iter(),
-            )
+        let common = |affected: usize| {
+            let trials = Vec::from_iter((0..20).map(|id| {
+                let mut trial = trial(&id.to_string(), &["lost"][..usize::from(id < affected)]);
+                trial.features = ["nodes 3", "step member"][..1 + usize::from(id < 4)]
+                    .iter()
+                    .collect();
+                trial
+            }));
+            findings(trials.iter()).remove(0).common
         };
         assert_eq!(common(4), ["step member"]);
         assert!(common(2).is_empty() && common(5).is_empty());

@@ -1,13 +1,14 @@
 //! How much damage a finding did. An acceptance or a waiver covers that damage, and nothing worse.
 
 use keyquake_findings::FindingOccurrence;
+use serde::{Deserialize, Serialize};
 
 /// The extent of one bug varies between trials, so an entry covers this multiple of it, and at least [`EXTENT_MIN`].
 const EXTENT_FACTOR: u64 = 3;
 const EXTENT_MIN: u64 = 10;
 
 /// Ordered from mild to severe.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Damage {
     /// The number of affected locations, writes or keys, or the seconds of an outage.
     Extent(u64),
@@ -16,14 +17,17 @@ pub enum Damage {
 }
 
 impl Damage {
-    /// Returns `None` if the record of the occurrence predates these facts.
-    pub fn of(occurrence: &FindingOccurrence) -> Option<Damage> {
+    pub fn of(occurrence: &FindingOccurrence) -> Damage {
         let violations = &occurrence.violations;
         if violations.iter().any(|one| one.is_fatal) {
-            return Some(Damage::Fatal);
+            return Damage::Fatal;
         }
-        let extents = violations.iter().map(|one| one.extent);
-        extents.reduce(u64::saturating_add).map(Damage::Extent)
+        Damage::Extent(
+            violations
+                .iter()
+                .map(|one| one.extent)
+                .fold(0, u64::saturating_add),
+        )
     }
 
     /// Converts the keys `fatal` and `extent` of an entry.
@@ -42,17 +46,13 @@ impl Damage {
         }
     }
 
-    /// Returns whether an entry that records `accepted` covers an occurrence. One that records nothing covers all but an
+    /// Returns whether an entry that records `accepted` covers this damage. One that records nothing covers all but an
     /// outage that never ends, which has the ID of a short one.
-    pub fn covers(accepted: Option<Damage>, occurrence: &FindingOccurrence) -> bool {
-        let found = Damage::of(occurrence);
+    pub fn is_covered(self, accepted: Option<Damage>, is_timing_related: bool) -> bool {
         match accepted {
-            None => found != Some(Damage::Fatal) || !occurrence.is_timing_related(),
+            None => self != Damage::Fatal || !is_timing_related,
             Some(Damage::Extent(extent)) => {
-                found
-                    <= Some(Damage::Extent(
-                        extent.saturating_mul(EXTENT_FACTOR).max(EXTENT_MIN),
-                    ))
+                self <= Damage::Extent(extent.saturating_mul(EXTENT_FACTOR).max(EXTENT_MIN))
             }
             Some(Damage::Fatal) => true,
         }

@@ -1,25 +1,21 @@
 //! The findings that a team has accepted, stored in a file in the team's own repository. Campaigns ignore these
 //! findings until their entries expire.
 
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 use jiff::civil::Date;
-use keyquake_findings::{
-    Circumstance, Circumstances, FindingOccurrence, ID_VERSION, Signature, has,
-};
+use keyquake_findings::{Circumstance, Circumstances, ID_VERSION, Signature};
 use keyquake_runner::with_causes;
 use keyquake_systems::{text_file, toml_text};
-use keyquake_trials::TrialRecord;
 use keyquake_trials::progress::warn;
 use serde::{Deserialize, Serialize};
 
 use super::damage::Damage;
 use super::fields::{date, warn_if_malformed};
-use super::tracked::{TrackedFinding, by_store, describe, distinguish_titles, findings_among};
+use super::tracked::{TrackedFinding, describe};
 use super::waiver::Waiver;
 
 const FORMAT: u32 = 1;
@@ -134,56 +130,13 @@ impl KnownFinding {
 
     /// Returns whether this entry refers to the finding with this signature. The IDs must be equal. Short IDs can
     /// collide, so the signature in `what` is compared too, unless it no longer hashes to the entry's ID.
-    fn names(&self, signature: &Signature) -> bool {
+    pub(super) fn names(&self, signature: &Signature) -> bool {
         let own = Signature::new(&*self.what);
         self.id == signature.id() && (own.id() != self.id || own == *signature)
     }
 
-    /// Returns whether this entry accepts `occurrence`. `trial` contains all findings of the same trial, because a
-    /// consequence is accepted only if its cause occurred too.
-    fn accepts(&self, occurrence: &FindingOccurrence, trial: &[FindingOccurrence]) -> bool {
-        let is_symptom = |name: &Signature| self.symptoms.contains(&name.id());
-        if self.id_version > 0 {
-            let is_accepted = |one: &FindingOccurrence| {
-                self.signatures(one).any(|name| self.names(name)) && self.is_cause(one)
-            };
-            let mut causes = trial
-                .iter()
-                .filter(|one| has(&one.behind, &occurrence.signature));
-            return is_accepted(occurrence)
-                || self.signatures(occurrence).any(is_symptom) && causes.any(is_accepted);
-        }
-        let shows_cause = || {
-            let mut all = trial.iter().flat_map(FindingOccurrence::with_consequences);
-            all.any(|one| self.is_cause(one))
-        };
-        let is_named = has_name(occurrence, |name| self.names(name) || is_symptom(name));
-        is_named
-            && (self.is_cause(occurrence) || !self.names(&occurrence.signature) && shows_cause())
-    }
-
-    /// Returns the signature of an occurrence, and also its catch-all signatures if this entry predates their split.
-    fn signatures<'a>(
-        &self,
-        occurrence: &'a FindingOccurrence,
-    ) -> impl Iterator<Item = &'a Signature> {
-        let catch_alls = occurrence
-            .catch_alls
-            .iter()
-            .filter(|_| self.id_version < ID_VERSION);
-        std::iter::once(&occurrence.signature).chain(catch_alls)
-    }
-
-    fn damage(&self) -> Option<Damage> {
+    pub(super) fn damage(&self) -> Option<Damage> {
         Damage::from_keys(self.fatal, self.extent)
-    }
-
-    /// Returns whether `occurrence` is this entry's finding, in the circumstances and with the damage that it covers.
-    fn is_cause(&self, occurrence: &FindingOccurrence) -> bool {
-        let circumstances = self.circumstances.as_ref().zip(occurrence.circumstances());
-        occurrence.names().any(|name| self.names(name))
-            && circumstances.is_none_or(|(needed, seen)| needed.is_subset(&seen))
-            && Damage::covers(self.damage(), occurrence)
     }
 
     /// Returns whether this entry covers every occurrence that `other` covers.
@@ -211,18 +164,6 @@ impl KnownFinding {
     pub fn is_over(&self, today: Date) -> bool {
         self.until.is_some_and(|until| today > until)
     }
-}
-
-/// Returns whether `is_wanted` matches a finding's current signature, or one that an earlier version of keyquake used.
-///
-/// The last release of keyquake may have used a different signature, which also matches. Still older versions split the
-/// finding into several, each with its own signature. In that case, `is_wanted` must match all of them.
-fn has_name(occurrence: &FindingOccurrence, is_wanted: impl Fn(&Signature) -> bool) -> bool {
-    let former = occurrence.former.as_deref().unwrap_or_default();
-    is_wanted(&occurrence.signature)
-        || occurrence.catch_alls.iter().any(&is_wanted)
-        || occurrence.released_names().any(&is_wanted)
-        || !former.is_empty() && former.iter().all(is_wanted)
 }
 
 impl KnownFindings {
@@ -258,48 +199,17 @@ impl KnownFindings {
         Ok(known)
     }
 
-    /// Returns the findings of all trials, most severe first, each with the entry that marks it as accepted, if any.
-    pub fn findings<'a>(
-        &self,
-        trials: impl Iterator<Item = &'a TrialRecord> + Clone,
-    ) -> Vec<(TrackedFinding, Option<&KnownFinding>)> {
-        let all = by_store(trials.clone());
-        let mut parts: BTreeMap<Option<usize>, Vec<TrialRecord>> = BTreeMap::new();
-        for trial in trials.filter(|trial| !trial.occurrences.is_empty()) {
-            let entries = trial
-                .occurrences
-                .iter()
-                .map(|one| self.entry(one, &trial.occurrences));
-            let entries: BTreeSet<Option<usize>> = entries.chain([None]).collect();
-            for entry in entries {
-                let occurrences = self.part(&trial.occurrences, entry);
-                if !occurrences.is_empty() {
-                    let part = trial.with_occurrences(occurrences);
-                    parts.entry(entry).or_default().push(part);
-                }
-            }
-        }
-        let mut found = Vec::new();
-        for (entry, trials) in &parts {
-            let known = entry.map(|entry| &self.findings[entry]);
-            let of_part = findings_among(trials.iter(), &all).into_iter();
-            found.extend(of_part.map(|one| (one, known)));
-        }
-        distinguish_titles(found.iter_mut().map(|(one, _)| one));
-        found.sort_by_key(|(one, _)| one.rank());
-        found
-    }
-
     /// If an entry mentions an open finding, explains why it does not accept these occurrences.
     pub fn reopening(&self, open: &TrackedFinding) -> Option<String> {
         let own = self.findings.iter().filter(|known| {
-            has_name(&open.occurrence, |name| known.names(name)) && known.id_version < ID_VERSION
-                || known.names(&open.signature)
+            open.occurrence
+                .was_named(known.id_version, |name| known.names(name))
         });
         if let Some(accepted) = own.clone().map(KnownFinding::damage).max()
-            && !Damage::covers(accepted, &open.occurrence)
+            && let Some(damage) = open.damage
+            && !damage.is_covered(accepted, open.occurrence.is_timing_related())
         {
-            return Some(open.damage?.describe_excess(accepted));
+            return Some(damage.describe_excess(accepted));
         }
         let required = BTreeSet::from_iter(own.filter_map(|known| known.circumstances.as_ref()));
         let Some(circumstances) = describe(required.iter().copied()) else {
@@ -317,67 +227,6 @@ impl KnownFindings {
             _ => "on another node",
         };
         Some(format!("accepted only {circumstances}; now seen {now}"))
-    }
-
-    /// Returns whether a finding of a trial and all its consequences are accepted on the date `today`.
-    pub fn accepts(
-        &self,
-        occurrence: &FindingOccurrence,
-        trial: &[FindingOccurrence],
-        today: Date,
-    ) -> bool {
-        let is_accepted = |one: &FindingOccurrence| {
-            let mut current = self.findings.iter().filter(|known| !known.is_over(today));
-            current.any(|known| known.accepts(one, trial))
-        };
-        is_accepted(occurrence)
-            && occurrence
-                .behind
-                .iter()
-                .all(|one| one.is_timing_related() || is_accepted(one))
-    }
-
-    /// Returns the index of the entry that accepts `occurrence`. If there are several, picks the one that expires last.
-    /// On a tie, prefers an entry for the finding itself over one that lists it as a consequence of another finding.
-    fn entry(&self, occurrence: &FindingOccurrence, trial: &[FindingOccurrence]) -> Option<usize> {
-        let entries = self.findings.iter().enumerate();
-        let accepting = entries.filter(|(_, known)| known.accepts(occurrence, trial));
-        let (_, longest) = accepting.max_by_key(|(at, known)| {
-            let until = known.until;
-            (
-                until.is_none(),
-                until,
-                known.names(&occurrence.signature),
-                Reverse(*at),
-            )
-        })?;
-        // A finding can have several entries that differ only in their circumstances. Always return the first of them,
-        // so that the finding is listed only once.
-        let is_alike = |known: &KnownFinding| {
-            (&known.id, &known.because, known.until)
-                == (&longest.id, &longest.because, longest.until)
-        };
-        self.findings.iter().position(is_alike)
-    }
-
-    /// Returns the occurrences in a trial that `entry` covers. If `entry` is `None`, returns the occurrences that no
-    /// entry covers, including unaccepted consequences of accepted findings.
-    fn part(
-        &self,
-        occurrences: &[FindingOccurrence],
-        entry: Option<usize>,
-    ) -> Vec<FindingOccurrence> {
-        let is_in = |one: &&FindingOccurrence| self.entry(one, occurrences) == entry;
-        let mut part: Vec<FindingOccurrence> = occurrences.iter().filter(is_in).cloned().collect();
-        if entry.is_none() {
-            let accepted = occurrences.iter().filter(|one| !is_in(one));
-            for one in accepted.flat_map(|one| &one.behind) {
-                if is_in(&one) && !one.is_timing_related() && !has(&part, &one.signature) {
-                    part.push(one.clone());
-                }
-            }
-        }
-        part
     }
 
     /// Appends an entry to the file. Returns false without writing if an existing entry already covers it.

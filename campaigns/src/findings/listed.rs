@@ -4,12 +4,14 @@ use std::collections::{BTreeMap, HashSet};
 
 use jiff::Timestamp;
 use keyquake_findings::Signature;
-use keyquake_trials::{TrialRecord, clock};
+use keyquake_trials::clock;
 use serde::Serialize;
 
+use super::aggregate::AssessedFinding;
 use super::groups::{FindingGroup, groups};
 use super::known::{KnownFinding, KnownFindings};
 use super::origin::{BuildComparison, BuildComparisons, FindingOrigin};
+use super::totals::TrialSet;
 use super::tracked::TrackedFinding;
 
 /// The campaign for which findings are listed.
@@ -17,9 +19,9 @@ use super::tracked::TrackedFinding;
 pub struct CampaignScope<'a> {
     /// `None` if there is no campaign, in which case no finding is new.
     pub began: Option<Timestamp>,
-    pub trials: &'a [&'a TrialRecord],
+    pub trials: TrialSet<'a>,
     /// The trials of the previous campaign.
-    pub previous: &'a [&'a TrialRecord],
+    pub previous: TrialSet<'a>,
     pub comparisons: BuildComparisons,
 }
 
@@ -28,12 +30,16 @@ pub struct CampaignScope<'a> {
 pub struct ListedFinding {
     #[serde(flatten)]
     pub finding: TrackedFinding,
+    /// Whether no earlier campaign has shown the finding. Gates and single runs don't count, because they notify nobody.
     pub is_new: bool,
     /// The number of trials in this campaign that show the finding.
     pub tonight: usize,
     /// The same for the previous campaign, whether or not those occurrences are accepted.
     #[serde(skip)]
     pub previously: usize,
+    /// The number of trials that could have shown the finding, in this campaign and in the previous one.
+    #[serde(skip)]
+    pub could_show: [usize; 2],
     pub accepted: Option<KnownFinding>,
     /// Whether the entry in `accepted` has expired.
     pub is_over: bool,
@@ -73,29 +79,37 @@ impl ListedFinding {
     }
 }
 
-/// Returns the findings of all trials: first the regressions, then the other new ones, each by severity.
+/// Orders findings for display: first the regressions, then the other new ones, each by severity.
 pub fn list(
-    trials: &[&TrialRecord],
+    found: Vec<AssessedFinding<'_>>,
     known: &KnownFindings,
     scope: &CampaignScope<'_>,
 ) -> Vec<ListedFinding> {
     let today = clock::local().date();
-    let [current, previous] = [scope.trials, scope.previous]
-        .map(|all| all.iter().map(|one| &one.id).collect::<HashSet<_>>());
-    let count = |finding: &TrackedFinding, ids: &HashSet<&String>| {
-        finding.trials.iter().filter(|id| ids.contains(id)).count()
+    let (current, previous) = (&scope.trials, &scope.previous);
+    let count = |finding: &TrackedFinding, set: &TrialSet<'_>| {
+        finding
+            .trials
+            .iter()
+            .filter(|id| set.ids.contains(id.as_str()))
+            .count()
     };
-    let found = known.findings(trials.iter().copied());
     let mut previously: BTreeMap<Signature, usize> = BTreeMap::new();
     for (finding, _) in &found {
-        *previously.entry(finding.signature.clone()).or_default() += count(finding, &previous);
+        *previously.entry(finding.signature.clone()).or_default() += count(finding, previous);
     }
     let all = found.into_iter().map(|(finding, entry)| {
         let is_over = entry.is_some_and(|entry| entry.is_over(today));
+        let (tonight, previously) = (count(&finding, current), previously[&finding.signature]);
         ListedFinding {
-            is_new: scope.began.is_some_and(|began| finding.first >= began),
-            tonight: count(&finding, &current),
-            previously: previously[&finding.signature],
+            is_new: scope
+                .began
+                .zip(finding.first_in_campaign)
+                .is_some_and(|(began, first)| first >= began),
+            tonight,
+            previously,
+            could_show: [(current, tonight), (previous, previously)]
+                .map(|(set, shown)| set.could_show(&finding.needs).max(shown)),
             accepted: entry.cloned(),
             is_over,
             reopened: match entry {
@@ -114,7 +128,7 @@ pub fn list(
     // A regression cannot have the cause of an old finding, however similar they look.
     let mut parts: [Vec<ListedFinding>; 2] = all.partition(ListedFinding::is_regression).into();
     for part in parts.iter_mut().filter(|part| !part.is_empty()) {
-        let assigned = groups(&Vec::from_iter(part.iter().map(|one| &one.finding)), trials);
+        let assigned = groups(&Vec::from_iter(part.iter().map(|one| &one.finding)));
         for (one, group) in part.iter_mut().zip(assigned) {
             one.group = group;
         }
@@ -178,9 +192,10 @@ impl<'a> ListedGroup<'a> {
 
 #[cfg(test)]
 mod tests {
-    use keyquake_findings::{Circumstance, OccurrenceScope};
+    use keyquake_findings::Circumstance;
+    use keyquake_trials::TrialOrigin;
 
-    use super::super::tracked::findings;
+    use super::super::aggregate::tests::findings;
     use super::super::tracked::tests::{signature, trial};
     use super::*;
 
@@ -194,11 +209,11 @@ mod tests {
         };
         let scope = CampaignScope {
             began: Some(new.started),
-            trials: &[&new],
-            previous: &[&old],
+            trials: TrialSet::of(&[&new]),
+            previous: TrialSet::of(&[&old]),
             ..CampaignScope::default()
         };
-        let all = list(&[&old, &new], &known, &scope);
+        let all = list(known.findings([&old, &new].into_iter()), &known, &scope);
         let [one] = without_duplicates(all.iter())[..] else {
             panic!("{all:?}");
         };
@@ -213,11 +228,32 @@ mod tests {
     }
 
     #[test]
+    fn a_finding_is_new_until_a_campaign_has_shown_it() {
+        let is_new = |origin| {
+            let (mut old, mut new, known) = (
+                trial("1", &["lost"]),
+                trial("2", &["lost"]),
+                KnownFindings::default(),
+            );
+            (old.note.origin, new.started) = (origin, Timestamp::MAX);
+            let scope = CampaignScope {
+                began: Some(new.started),
+                ..CampaignScope::default()
+            };
+            list(known.findings([&old, &new].into_iter()), &known, &scope)[0].is_new
+        };
+        assert_eq!(
+            [TrialOrigin::Gate, TrialOrigin::User, TrialOrigin::Campaign].map(is_new),
+            [true, true, false]
+        );
+    }
+
+    #[test]
     fn a_regression_is_first_and_joins_no_old_group() {
-        let mut trial = trial("1", &["lost-append", "lost-update", "G1c"]);
-        for one in &mut trial.occurrences {
-            one.scope = Some(OccurrenceScope::default());
-        }
+        let (trial, known) = (
+            trial("1", &["lost-append", "lost-update", "G1c"]),
+            KnownFindings::default(),
+        );
         let regression = BuildComparison {
             result: FindingOrigin::Regression,
             ..BuildComparison::default()
@@ -226,7 +262,7 @@ mod tests {
             comparisons: [(signature("G1c").id(), regression)].into(),
             ..CampaignScope::default()
         };
-        let all = list(&[&trial], &KnownFindings::default(), &scope);
+        let all = list(known.findings([&trial].into_iter()), &known, &scope);
         assert_eq!(
             Vec::from_iter(ListedGroup::all(&all).iter().map(|one| one.members.len())),
             [1, 2]

@@ -2,9 +2,10 @@
 //! and omitting the feature exposes those bugs.
 
 use keyquake_operator::Call;
-use keyquake_trials::{FeatureKind as Kind, TrialRecord};
+use keyquake_trials::{FeatureKind as Kind, Features};
 
 use super::common::{OCCURRENCES_MIN, SharedFeature, shared_features};
+use super::totals::TrialTotals;
 use super::tracked::TrackedFinding;
 
 /// The confidence needed to conclude that a finding requires a feature. The probability that all trials without the
@@ -15,12 +16,16 @@ const MOST_OFTEN: f64 = 0.9;
 /// A snapshot interval, in entries, that is large enough to disable snapshots.
 pub(crate) const NO_SNAPSHOTS: u64 = 100_000;
 
-/// Returns the plan feature that a finding most likely requires. `trials` contains the trials on the same store.
-pub fn companion(finding: &TrackedFinding, trials: &[&TrialRecord]) -> Option<SharedFeature> {
-    shared_features(&finding.trials, trials.iter().copied())
-        .into_iter()
-        .filter(|one| advice(one.feature).is_some() && chance(one) < 1.0 - SURE)
-        .min_by(|one, other| chance(one).total_cmp(&chance(other)))
+/// Returns the plan feature that a finding most likely requires.
+pub fn companion(finding: &TrackedFinding, totals: &TrialTotals) -> Option<SharedFeature> {
+    shared_features(
+        &finding.features,
+        finding.count,
+        totals.store(&finding.system)?,
+    )
+    .into_iter()
+    .filter(|one| advice(one.feature).is_some() && chance(one) < 1.0 - SURE)
+    .min_by(|one, other| chance(one).total_cmp(&chance(other)))
 }
 
 /// Returns the probability that all trials without a feature would miss the finding if the feature had no effect on the
@@ -31,16 +36,11 @@ fn chance(feature: &SharedFeature) -> f64 {
 }
 
 /// Returns advice on changing the campaign file to expose the bugs that a finding masks.
-pub fn unmasking_advice(finding: &TrackedFinding, trials: &[TrialRecord]) -> Option<String> {
-    if finding.trials.len() < OCCURRENCES_MIN {
-        return None;
-    }
-    let shortest = trials.iter().find(|trial| trial.id == finding.shortest)?;
-    let same_store = trials
-        .iter()
-        .filter(|trial| trial.system == shortest.system);
-    let trials: Vec<&TrialRecord> = same_store.filter(|trial| trial.is_rated()).collect();
-    if let Some(companion) = companion(finding, &trials) {
+pub fn unmasking_advice(finding: &TrackedFinding, totals: &TrialTotals) -> Option<String> {
+    let store = totals
+        .store(&finding.system)
+        .filter(|_| finding.count >= OCCURRENCES_MIN)?;
+    if let Some(companion) = companion(finding, totals) {
         let (with, shown) = (companion.with, companion.shown);
         return Some(format!(
             "the finding occurred in {shown} of {with} trials with `{}`, and in none of the {} trials without that \
@@ -50,9 +50,8 @@ pub fn unmasking_advice(finding: &TrackedFinding, trials: &[TrialRecord]) -> Opt
             advice(companion.feature)?
         ));
     }
-    let takes_none =
-        |trial: &&TrialRecord| trial.features.snapshot_interval() >= Some(NO_SNAPSHOTS);
-    (!trials.iter().any(takes_none)).then(|| {
+    let takes_none = |label| Features::from_iter([label]).snapshot_interval() >= Some(NO_SNAPSHOTS);
+    (!store.features.keys().any(takes_none)).then(|| {
         format!(
             "no fault or setting is known to trigger this finding, but all trials so far had snapshots enabled; to \
              check whether it depends on them, set `snapshot-every = [{NO_SNAPSHOTS}]` in [combine]"
@@ -81,7 +80,9 @@ fn advice(feature: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tracked::findings;
+    use keyquake_trials::TrialRecord;
+
+    use super::super::aggregate::tests::findings;
     use super::super::tracked::tests::trial;
     use super::*;
 
@@ -99,7 +100,7 @@ mod tests {
         let clean = (4..8).map(|id| with(id, &["nodes 3", "fault kill", "snapshots 500"], &[]));
         let trials: Vec<TrialRecord> = shown.chain(clean).collect();
         let finding = &findings(trials.iter())[0];
-        let advice_text = unmasking_advice(finding, &trials).unwrap();
+        let advice_text = unmasking_advice(finding, &TrialTotals::of(&trials)).unwrap();
         assert!(
             advice_text.contains("4 of 4 trials with `step rotate-raft`, and in none of the 4"),
             "{advice_text}"
@@ -110,11 +111,12 @@ mod tests {
         );
         let once = &trials[3..];
         let finding = &findings(once.iter())[0];
-        assert_eq!(unmasking_advice(finding, once), None);
-        assert!(companion(finding, &Vec::from_iter(once)).is_none());
+        assert_eq!(unmasking_advice(finding, &TrialTotals::of(once)), None);
+        assert!(companion(finding, &TrialTotals::of(once)).is_none());
         // With so few trials, those without the feature may have missed the finding by chance.
         let few: Vec<TrialRecord> = trials[..5].to_vec();
-        let advice_text = unmasking_advice(&findings(few.iter())[0], &few).unwrap();
+        let advice_text =
+            unmasking_advice(&findings(few.iter())[0], &TrialTotals::of(&few)).unwrap();
         assert!(
             advice_text.contains("snapshot-every = [100000]"),
             "{advice_text}"

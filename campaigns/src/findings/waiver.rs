@@ -29,7 +29,10 @@ pub struct Waiver {
 impl Waiver {
     pub fn covers(&self, finding: &FindingOccurrence) -> bool {
         finding.has_current_id(&self.id)
-            && Damage::covers(Damage::from_keys(self.fatal, self.extent), finding)
+            && Damage::of(finding).is_covered(
+                Damage::from_keys(self.fatal, self.extent),
+                finding.is_timing_related(),
+            )
     }
 }
 

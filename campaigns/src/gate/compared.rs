@@ -88,7 +88,7 @@ pub fn compared(evidence: &GateEvidence, known: &KnownFindings) -> Vec<ComparedF
             .flat_map(|plan| &plan.samples.candidate);
         let occurrences = samples.flat_map(|sample| &sample.occurrences);
         let own = occurrences.filter(|found| found.has_current_id(&one.id));
-        one.damage = own.filter_map(Damage::of).max();
+        one.damage = own.map(Damage::of).max();
     }
     all
 }
@@ -138,8 +138,8 @@ impl ComparedFinding {
             })?;
         Some(ComparedFinding {
             id: occurrence.signature.id(),
-            title: occurrence.title(),
-            severity: occurrence.severity(),
+            title: occurrence.title.clone(),
+            severity: occurrence.severity,
             observed: occurrence.explanation.clone(),
             circumstances: violation.circumstances.clone(),
             result: one.result,

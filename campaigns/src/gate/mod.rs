@@ -31,7 +31,7 @@ mod preemption;
 pub mod queue;
 pub mod report;
 pub mod result;
-mod retention;
+pub mod retention;
 pub mod samples;
 pub mod schedule;
 pub mod session;

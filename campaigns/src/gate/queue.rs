@@ -16,7 +16,9 @@ use keyquake_trials::engine::{FinishedTrial, NextTrial, Trial, TrialQueue};
 use keyquake_trials::examine::{ExaminedTrial, examine};
 use keyquake_trials::progress::print_timestamped;
 use keyquake_trials::work_dir::{discard, keep};
-use keyquake_trials::{JobShard, StartupExit, TrialNote, TrialRecord, clock, may_be_load_induced};
+use keyquake_trials::{
+    JobShard, StartupExit, TrialNote, TrialOrigin, TrialRecord, clock, may_be_load_induced,
+};
 
 use super::builds::{GateBuilds, GateIdentities, is_previous};
 use super::cache::GateCache;
@@ -26,7 +28,7 @@ use super::evidence::GateEvidence;
 use super::kms;
 use super::plans::GatePlan;
 use super::result::{GateResult, RANDOM, form_digest};
-use super::retention::Retention;
+use super::retention::GateRetention;
 use super::samples::{BuildSample, BuildSide, PlanRole, PlanSamples, has_harm};
 use super::schedule::{
     GateSchedule, OPTIONAL_SHARE, PlanSlot, SUITE_OPTIONAL_SHARE, ScheduledTrial,
@@ -71,7 +73,7 @@ pub struct GateQueue<'a> {
     schedule: GateSchedule,
     work: GateWork,
     rounds: usize,
-    retention: Retention,
+    retention: GateRetention,
     stage: StageCheck,
     /// The IDs of the regressions that have been announced, or the names of their plans if they have none.
     announced: BTreeSet<String>,
@@ -113,7 +115,7 @@ impl<'a> GateQueue<'a> {
             },
             work,
             rounds: rules.rounds(),
-            retention: Retention::new(file.keep),
+            retention: GateRetention::new(file.keep),
             stage: StageCheck::default(),
             announced: BTreeSet::new(),
             earlier: Vec::new(),
@@ -260,7 +262,7 @@ impl<'a> GateQueue<'a> {
             result.trial.note.write(dir)?;
         }
         self.retention
-            .apply(&mut result.trial, &keep(dir, self.results)?);
+            .apply(&result.trial, &keep(dir, self.results)?);
         self.schedule.slots[position].must_repeat = is_repeated;
         let QueuedPlan { plan, first, .. } = &mut self.plans[position];
         if is_repeated {
@@ -408,6 +410,7 @@ impl TrialQueue for GateQueue<'_> {
             name,
             programs: self.builds.programs(&plan.plan, scheduled.side),
             note: TrialNote {
+                origin: TrialOrigin::Gate,
                 repeats: first.as_ref().map(|first| first.trial.id.clone()),
                 plan: (plan.name != RANDOM).then(|| plan.name.clone()),
                 part: self.part.clone(),

@@ -1,29 +1,66 @@
 //! Limits the disk space that the runs of a gate use.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use keyquake_judge::Verdict;
 use keyquake_results::RunDir;
-use keyquake_trials::TrialRecord;
 use keyquake_trials::progress::warn;
+use keyquake_trials::work_dir::WorkDir;
+use keyquake_trials::{TrialOrigin, TrialRecord};
 
-pub(super) struct Retention {
+use super::report::GateReport;
+use crate::findings::catch_up::WORK_DIR;
+use crate::findings::known::KnownFindings;
+use crate::findings::retention::Retention;
+use crate::findings::store::TrialStore;
+
+/// Deletes the runs of gates while the results directory exceeds `keep`. The runs that explain this gate's report stay.
+pub fn free_space(
+    results: &Path,
+    keep: u64,
+    known: &KnownFindings,
+    report: &GateReport,
+) -> anyhow::Result<()> {
+    // A running campaign limits the directory itself.
+    let Ok(lock) = WorkDir::open(results, WORK_DIR, "campaign") else {
+        return Ok(());
+    };
+    let mut store = TrialStore::open(results, &lock)?;
+    let own = store
+        .totals()
+        .rows
+        .iter()
+        .filter(|(_, row)| row.started >= report.began && row.verdict != Some(Verdict::Valid));
+    let problems = report.problems.iter().filter_map(|one| one.run.as_ref());
+    let needed = own.map(|(id, _)| id).chain(problems).cloned().collect();
+    let retention = Retention {
+        keep,
+        known,
+        by: TrialOrigin::Gate,
+        needed,
+    };
+    retention.apply(&mut store)?.into_iter().for_each(warn);
+    Ok(())
+}
+
+pub(super) struct GateRetention {
     bytes_left: u64,
     /// The plans and finding IDs of which a run has its data.
     kept: BTreeSet<(Option<String>, String)>,
 }
 
-impl Retention {
-    pub fn new(keep: u64) -> Retention {
-        Retention {
+impl GateRetention {
+    pub fn new(keep: u64) -> GateRetention {
+        GateRetention {
             bytes_left: keep,
             kept: BTreeSet::new(),
         }
     }
 
     /// Deletes the data of a valid run. Beyond the limit, also deletes that of a run that shows nothing new under its plan.
-    pub fn apply(&mut self, trial: &mut TrialRecord, run: &RunDir) {
-        let (known, bytes) = (self.kept.len(), trial.data_bytes.unwrap_or_default());
+    pub fn apply(&mut self, trial: &TrialRecord, run: &RunDir) {
+        let (known, bytes) = (self.kept.len(), run.disk_bytes());
         self.kept.extend(
             trial
                 .occurrences
@@ -36,7 +73,6 @@ impl Retention {
             self.bytes_left = self.bytes_left.saturating_sub(bytes);
             return;
         }
-        trial.data_bytes = None;
         if let Err(error) = run.remove_data() {
             warn(error);
         }

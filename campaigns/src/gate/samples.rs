@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Not;
 
-use keyquake_findings::{Circumstances, FindingOccurrence, ViolationGroup};
+use keyquake_findings::{FindingOccurrence, ViolationGroup};
 use keyquake_invariants::{Invariant, label};
 use keyquake_judge::Verdict;
 use keyquake_trials::TrialRecord;
@@ -28,10 +28,9 @@ impl fmt::Display for BuildSide {
     }
 }
 
-/// Returns whether a finding with these violations is data loss, exposure, a crash or a lasting outage. Records of
-/// earlier versions have no violations.
+/// Returns whether a finding with these violations is data loss, exposure, a crash or a lasting outage.
 pub fn is_harm(finding: &FindingOccurrence, violations: &[ViolationGroup]) -> bool {
-    finding.severity().is_critical() || violations.iter().any(|one| one.is_fatal)
+    finding.severity.is_critical() || violations.iter().any(|one| one.is_fatal)
 }
 
 /// Returns whether a finding or one of its consequences [is harm](is_harm).
@@ -120,24 +119,10 @@ impl EvidenceGap {
 
 impl BuildSample {
     pub fn of(trial: &TrialRecord) -> BuildSample {
-        let mut occurrences = trial.occurrences.clone();
-        // Records of earlier versions have no violations, and their findings would escape the comparison.
-        for one in occurrences
-            .iter_mut()
-            .filter(|one| one.violations.is_empty())
-        {
-            one.violations.push(ViolationGroup {
-                kind: one.signature.to_string(),
-                circumstances: Circumstances::new(),
-                extent: 1,
-                is_fatal: false,
-                workload: None,
-            });
-        }
         BuildSample {
             run: trial.id.clone(),
             was_concurrent: trial.note.parallel > 1,
-            occurrences,
+            occurrences: trial.occurrences.clone(),
             gap: EvidenceGap::of(trial),
             disruptions: trial.disruptions.clone(),
             situations: trial.situations.clone(),
@@ -269,22 +254,5 @@ impl PlanSamples {
 
     pub fn has_run_alone(&self) -> bool {
         self.current().any(|sample| !sample.was_concurrent)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use keyquake_findings::Severity;
-
-    use super::*;
-
-    #[test]
-    fn a_record_without_violations_is_harm_by_its_severity() {
-        let of = |severity| FindingOccurrence {
-            severity: Some(severity),
-            ..FindingOccurrence::default()
-        };
-        assert!(has_harm(&of(Severity::DataLoss)));
-        assert!(!has_harm(&of(Severity::Consistency)));
     }
 }

@@ -93,9 +93,9 @@ impl Store {
         let mut sample = BuildSample::of(&trial("", &[&self.bugs.len().to_string()]));
         let drawn = SEVERITIES[self.rng.below(5) as usize];
         let found = &mut sample.occurrences[0];
-        found.severity = severity.or(Some(drawn));
-        found.violations[0].is_fatal = found.severity() == Severity::Availability
-            && (severity.is_some() || self.rng.once_in(2));
+        found.severity = severity.unwrap_or(drawn);
+        found.violations[0].is_fatal =
+            found.severity == Severity::Availability && (severity.is_some() || self.rng.once_in(2));
         let plans = self.rng.shuffled(&Vec::from_iter(0..self.shape.plans))[..plans].to_vec();
         self.bugs.push(Bug {
             sample,

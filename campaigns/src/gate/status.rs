@@ -99,7 +99,7 @@ fn stopping_bug(plan: &PlanSamples, needs_previous: bool) -> Option<&FindingOccu
     // A leak or a stale read does not keep a plan from running, so it can't excuse a failure with another cause.
     let can_stop = |bug: &FindingOccurrence| {
         bug.expected.is_some()
-            || matches!(bug.severity(), Severity::Availability | Severity::DataLoss)
+            || matches!(bug.severity, Severity::Availability | Severity::DataLoss)
     };
     let all = plan.current().flat_map(BuildSample::violations);
     let stopping = all.filter(|(bug, violation)| {

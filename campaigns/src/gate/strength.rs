@@ -134,7 +134,7 @@ fn obstacles(trials: &[BuildSample]) -> Vec<Obstacle> {
             && all.iter().all(|one| one.violation.kind != violation.kind)
         {
             all.push(Obstacle {
-                finding: (cause.signature.id(), cause.title()),
+                finding: (cause.signature.id(), cause.title.clone()),
                 violation: violation.clone(),
                 justifies_removal: is_repeated || is_harm(found, std::slice::from_ref(violation)),
                 is_constant: is_repeated && affected.len() == trials.len(),

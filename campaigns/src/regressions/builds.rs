@@ -23,9 +23,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::campaign::build_change::BuildChange;
 use crate::campaign::file::CampaignFile;
+use crate::findings::retention::BUILDS;
 use crate::gate::identity::{BuildIdentity, image};
 
-const BUILDS: &str = ".builds";
 const LAST: &str = "last";
 const NEXT: &str = "next";
 const MANIFEST: &str = "build.json";
@@ -176,8 +176,13 @@ impl KeptBuilds {
                     let dir = PathBuf::from(digest.replace(':', "-"));
                     let copy = dir.join(path.file_name().unwrap_or_default());
                     if !next.join(&copy).exists() {
+                        // The directory is named after the digest, so an unchanged build needs no second copy.
+                        let (last, new) = (self.dir.join(LAST).join(&copy), next.join(&copy));
                         fs::create_dir_all(next.join(dir))
-                            .and_then(|()| fs::copy(path, next.join(&copy)))
+                            .and_then(|()| {
+                                fs::hard_link(last, &new)
+                                    .or_else(|_| fs::copy(path, &new).map(drop))
+                            })
                             .with_context(|| {
                                 format!("failed to copy {} to {}", path.display(), next.display())
                             })?;

@@ -11,11 +11,11 @@ use std::time::{Duration, Instant};
 use keyquake_findings::FindingOccurrence;
 use keyquake_plan::{Plan, Programs};
 use keyquake_results::Runs;
+use keyquake_trials::clock;
 use keyquake_trials::engine::{FinishedTrial, NextTrial, Trial, TrialQueue};
 use keyquake_trials::examine::ExaminedTrial;
 use keyquake_trials::progress::print_timestamped;
 use keyquake_trials::work_dir::discard;
-use keyquake_trials::{TrialRecord, clock};
 
 use self::builds::KeptBuilds;
 use self::suspects::{ComparisonTrial, Suspects};
@@ -93,10 +93,7 @@ impl<'a> ComparingQueue<'a> {
                 .retain(|bug| !previous.added_bugs.contains(bug));
         }
         let about = ComparingReason {
-            reason: TrialReason {
-                part: self.campaign.part.clone(),
-                ..TrialReason::default()
-            },
+            reason: self.campaign.reason(),
             replay: Some((replay, now)),
             programs: is_previous.then(|| previous.programs.clone()),
         };
@@ -135,12 +132,12 @@ impl<'a> ComparingQueue<'a> {
                 } else {
                     self.suspects.record(replay, record);
                 }
+                let totals = self.campaign.store.totals();
                 let is_unseen = |one: &FindingOccurrence| {
-                    !self
-                        .campaign
-                        .store
-                        .trials()
-                        .any(|old| old.shows(&one.signature))
+                    !totals
+                        .rows
+                        .values()
+                        .any(|row| totals.shows(row, &one.signature))
                 };
                 if is_current && record.occurrences.iter().any(is_unseen) {
                     self.campaign.start(&trial.plan);
@@ -165,9 +162,8 @@ impl<'a> ComparingQueue<'a> {
             if self.suspects.has(&finding.id) {
                 continue;
             }
-            let is_latest = |trial: &&TrialRecord| finding.trials.last() == Some(&trial.id);
             // If the run has been deleted, the finding's next occurrence is used.
-            if let Some(trial) = campaign.store.trials().find(is_latest)
+            if let Some(trial) = finding.trials.last().and_then(|id| campaign.trials.get(id))
                 && let Some(occurrence) = trial.find(&finding.id)
                 && let Ok(run) = Runs::at(campaign.results).find(&trial.id)
                 && let Ok(plan) = Plan::read(&run.plan())

@@ -79,7 +79,7 @@ impl Suspects {
         });
         self.all.push(Suspect {
             id: occurrence.signature.id(),
-            severity: occurrence.severity(),
+            severity: occurrence.severity,
             violations: occurrence.violations.clone(),
             plan: position,
         });

@@ -21,7 +21,7 @@ impl ObservedRun {
     pub fn read(run: &RunDir, plan: &Plan, finding: &str) -> anyhow::Result<ObservedRun> {
         let recorded = RecordedRun::read_timeline(&run.history()).ok();
         let involvement = run.read_verdict().ok().and_then(|mut judgement| {
-            let context = name_findings(&mut judgement, run, plan, recorded.as_ref());
+            let (_, context) = name_findings(&mut judgement, run, plan, recorded.as_ref());
             Involvement::of(&judgement, &context, finding)
         });
         Ok(ObservedRun {

@@ -12,7 +12,7 @@ use keyquake_runner::{RunOptions, with_causes};
 use keyquake_trials::engine::{FinishedTrial, NextTrial, Trial, TrialQueue, run_all};
 use keyquake_trials::plan_features::features;
 use keyquake_trials::progress::{TrialProgress, log, print_timestamped};
-use keyquake_trials::read::read_finished;
+use keyquake_trials::read::record_finished;
 use keyquake_trials::title::title;
 use keyquake_trials::width::Width;
 use keyquake_trials::work_dir::remove;
@@ -191,7 +191,7 @@ impl TrialQueue for Round<'_> {
             return Ok(None);
         };
         let run = run.map_err(|error| error.to_string())?;
-        let record = read_finished(run.folder.path()).map_err(|error| with_causes(&error))?;
+        let record = record_finished(run.folder.path()).map_err(|error| with_causes(&error))?;
         Ok(Some((record, run.folder)))
     }
 

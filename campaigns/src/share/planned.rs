@@ -31,7 +31,7 @@ pub fn resume<W: ShardWork>(
 ) -> anyhow::Result<(Uploads<W>, Vec<W>)> {
     let started = Instant::now();
     let session = ShardSession::new(job.part.clone(), work);
-    let mut found = SharedResults::<W>::read(&share_store, Some(&job.part.job), |trials| trials)?;
+    let mut found = SharedResults::<W>::read(&share_store, Some(&job.part.job), drop)?;
     for object in found.damaged {
         warn(format_args!("skipping {object}"));
     }
@@ -74,7 +74,7 @@ pub fn read_job<W: ShardWork>(
     share_store: &ShareStore,
     job: &str,
 ) -> anyhow::Result<SharedResults<W>> {
-    let found = SharedResults::read(share_store, Some(job), |trials| trials)?;
+    let found = SharedResults::read(share_store, Some(job), drop)?;
     ensure!(
         !found.sessions.is_empty(),
         "none of the results of {} {job} could be read: {}",

@@ -3,10 +3,14 @@
 
 use std::collections::BTreeMap;
 
+use jiff::Timestamp;
+use keyquake_findings::Signature;
 use keyquake_trials::TrialRecord;
 
 use super::store::ShareStore;
-use crate::findings::store::removal_order;
+use crate::findings::class::PlanSize;
+use crate::findings::retention::removal_order;
+use crate::findings::totals::TrialTotals;
 
 /// Tracks the run data in a share, and the findings that determine which data is deleted first.
 pub struct ShareQuota {
@@ -14,8 +18,10 @@ pub struct ShareQuota {
     keep: u64,
     /// The compressed size of each trial's data, by trial ID.
     data: BTreeMap<String, u64>,
-    /// The trials that have data or findings.
-    trials: BTreeMap<String, TrialRecord>,
+    /// The position of each trial with data in the order of deletion.
+    order: BTreeMap<String, (u8, Timestamp)>,
+    /// The shortest trial of each finding, whose data is never deleted.
+    shortest: BTreeMap<Signature, (PlanSize, String)>,
 }
 
 /// Returns the compressed size of each run's data in the share, by run ID.
@@ -28,21 +34,43 @@ pub fn data_sizes(share_store: &ShareStore) -> anyhow::Result<BTreeMap<String, u
 }
 
 impl ShareQuota {
-    /// Creates the quota. `data` has the compressed size of the data that is already in the share.
-    pub fn new<'a>(
+    /// Creates the quota. `data` has the compressed size of the data that is already in the share, and `is_shared` selects
+    /// the IDs of its trials.
+    pub fn new(
         keep: u64,
         data: BTreeMap<String, u64>,
-        trials: impl Iterator<Item = &'a TrialRecord>,
+        totals: &TrialTotals,
+        is_shared: impl Fn(&String) -> bool,
     ) -> ShareQuota {
-        let matters =
-            |trial: &&TrialRecord| !trial.occurrences.is_empty() || data.contains_key(&trial.id);
-        let trials = trials
-            .filter(matters)
-            .map(|trial| (trial.id.clone(), trial.for_findings()));
-        ShareQuota {
+        let mut quota = ShareQuota {
             keep,
-            trials: trials.collect(),
             data,
+            order: BTreeMap::new(),
+            shortest: BTreeMap::new(),
+        };
+        for (id, row) in totals.rows.iter().filter(|(id, _)| is_shared(id)) {
+            if quota.data.contains_key(id) {
+                quota
+                    .order
+                    .insert(id.clone(), removal_order(row.verdict, row.started));
+            }
+            for one in row.sightings.iter().filter(|_| row.counts) {
+                quota.add_occurrence(totals.classes.signature(one), row.plan, id);
+            }
+        }
+        quota
+    }
+
+    fn is_shorter(&self, signature: &Signature, plan: PlanSize) -> bool {
+        self.shortest
+            .get(signature)
+            .is_none_or(|(known, _)| plan < *known)
+    }
+
+    fn add_occurrence(&mut self, signature: &Signature, plan: PlanSize, id: &str) {
+        if self.is_shorter(signature, plan) {
+            self.shortest
+                .insert(signature.clone(), (plan, id.to_owned()));
         }
     }
 
@@ -53,32 +81,38 @@ impl ShareQuota {
         if self.bytes() + largest <= self.keep {
             return true;
         }
-        let with_it = self.trials.values().chain([trial]);
-        !removal_order(with_it).iter().any(|one| one.id == trial.id)
+        trial.note.counts
+            && trial
+                .occurrences
+                .iter()
+                .any(|one| self.is_shorter(&one.signature, PlanSize::of(trial)))
     }
 
     /// Records a trial's data, and returns the IDs of the trials whose data must be deleted to stay within the limit.
     pub fn add(&mut self, trial: &TrialRecord, bytes: u64) -> Vec<String> {
-        self.trials.insert(trial.id.clone(), trial.for_findings());
+        self.order.insert(
+            trial.id.clone(),
+            removal_order(trial.verdict, trial.started),
+        );
+        for one in trial.occurrences.iter().filter(|_| trial.note.counts) {
+            self.add_occurrence(&one.signature, PlanSize::of(trial), &trial.id);
+        }
         self.data.insert(trial.id.clone(), bytes);
         self.excess()
     }
 
     /// Evicts trial data until the total size is within the limit, and returns the IDs of the evicted trials.
     pub fn excess(&mut self) -> Vec<String> {
-        let mut removed = Vec::new();
-        if self.bytes() <= self.keep {
-            return removed;
-        }
-        let order: Vec<String> = removal_order(self.trials.values())
-            .into_iter()
-            .map(|trial| trial.id.clone())
-            .collect();
-        for id in order {
-            if self.bytes() <= self.keep {
+        let (mut removed, mut bytes) = (Vec::new(), self.bytes());
+        let mut order = Vec::from_iter(self.order.iter().map(|(id, order)| (*order, id.clone())));
+        order.sort();
+        for (_, id) in order {
+            if bytes <= self.keep {
                 break;
             }
-            if self.data.remove(&id).is_some() {
+            if self.shortest.values().all(|(_, needed)| *needed != id) {
+                bytes -= self.data.remove(&id).unwrap_or_default();
+                self.order.remove(&id);
                 removed.push(id);
             }
         }
@@ -107,7 +141,7 @@ mod tests {
             plan_s: 10.0,
             ..trial("1", &["lost"])
         };
-        let mut quota = ShareQuota::new(30, BTreeMap::new(), std::iter::empty());
+        let mut quota = ShareQuota::new(30, BTreeMap::new(), &TrialTotals::default(), |_| true);
         assert!(quota.add(&short, 10).is_empty());
         assert!(quota.add(&valid("2"), 10).is_empty());
         assert!(quota.wants(&valid("3")));

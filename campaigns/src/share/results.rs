@@ -5,22 +5,22 @@ use std::fmt;
 
 use anyhow::bail;
 use keyquake_runner::with_causes;
-use keyquake_trials::{Segment, TrialRecord};
+use keyquake_trials::{JobShard, Segment, TrialRecord};
 use rayon::prelude::*;
 
 use super::kind::JobKind;
 use super::session::{ShardSession, ShardWork, is_segment};
 use super::store::ShareStore;
 
-/// The number of objects to read per batch. Batching avoids holding all the full records in memory.
-const BATCH: usize = 64;
+/// The number of segments to read per batch. Batching avoids holding all the full records in memory.
+const BATCH: usize = 8;
 
 /// The content of a share. Only campaigns store trial records outside their sessions.
 pub struct SharedResults<W> {
     /// The sessions, oldest first.
     pub sessions: Vec<ShardSession<W>>,
-    /// The trial records, keyed by ID so that a record that was uploaded twice counts once.
-    pub trials: BTreeMap<String, TrialRecord>,
+    /// The job and shard of each trial, keyed by ID so that a record that was uploaded twice counts once.
+    pub trials: BTreeMap<String, Option<JobShard>>,
     /// The IDs of the trials whose run directory is in the share.
     pub stored: BTreeSet<String>,
     /// The number of records of each session, keyed by the session's prefix.
@@ -68,12 +68,11 @@ impl<W> Default for SharedResults<W> {
 }
 
 impl<W: ShardWork> SharedResults<W> {
-    /// Reads one job, or all jobs of this kind if `job` is `None`. `kept` is called with each batch of trial records,
-    /// and returns the records to keep in memory.
+    /// Reads one job, or all jobs of this kind if `job` is `None`. `each` is called with each batch of trial records.
     pub fn read(
         share_store: &ShareStore,
         job: Option<&str>,
-        mut kept: impl FnMut(Vec<TrialRecord>) -> Vec<TrialRecord>,
+        each: impl FnMut(Vec<TrialRecord>),
     ) -> anyhow::Result<Self> {
         let prefix = [W::KIND.folder()].into_iter().chain(job);
         let objects = share_store.list(&Vec::from_iter(prefix).join("/"))?;
@@ -81,27 +80,38 @@ impl<W: ShardWork> SharedResults<W> {
         // Skip the run archives that gates store next to their sessions.
         names.retain(|name| W::KIND == JobKind::Campaign || is_session::<W>(name));
         let mut results = Self::default();
-        for names in names.chunks(BATCH) {
+        results.read_objects(share_store, names, each);
+        Ok(results)
+    }
+
+    /// Adds the content of these objects.
+    pub fn read_objects(
+        &mut self,
+        share_store: &ShareStore,
+        names: Vec<String>,
+        mut each: impl FnMut(Vec<TrialRecord>),
+    ) {
+        let (segments, others): (Vec<_>, Vec<_>) =
+            names.into_iter().partition(|name| is_segment(name));
+        for names in [&others[..]].into_iter().chain(segments.chunks(BATCH)) {
             let contents = share_store.get_all(names);
             let read = names.par_iter().zip(contents).map(|(name, content)| {
                 let content = content.and_then(|bytes| read_object(name, &bytes));
                 (name, content)
             });
             for (name, content) in read.collect::<Vec<_>>() {
-                results.add(name, content, &mut kept);
+                self.add(name, content, &mut each);
             }
         }
-        results
-            .sessions
+        self.sessions
             .sort_by_key(|session| (session.began, session.mark.clone()));
-        Ok(results)
     }
 
     fn add(
         &mut self,
         name: &str,
         content: anyhow::Result<Content<W>>,
-        kept: &mut impl FnMut(Vec<TrialRecord>) -> Vec<TrialRecord>,
+        each: &mut impl FnMut(Vec<TrialRecord>),
     ) {
         match content {
             Ok(Content::Session(session)) => self.sessions.push(*session),
@@ -110,10 +120,13 @@ impl<W: ShardWork> SharedResults<W> {
                 let records = self.records.entry(dir.to_owned()).or_default();
                 *records += segment.trials.len();
                 self.stored.extend(segment.stored);
-                let trials = kept(segment.trials)
-                    .into_iter()
-                    .map(|trial| (trial.id.clone(), trial));
-                self.trials.extend(trials);
+                self.trials.extend(
+                    segment
+                        .trials
+                        .iter()
+                        .map(|trial| (trial.id.clone(), trial.note.part.clone())),
+                );
+                each(segment.trials);
             }
             Err(error) => self.damaged.push(DamagedObject {
                 why: with_causes(&error),

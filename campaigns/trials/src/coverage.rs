@@ -1,4 +1,6 @@
-//! Tracks coverage as the pairs and triples of plan features that trials have tested.
+//! Tracks coverage as the pairs of plan features that trials have tested.
+
+mod stored;
 
 use std::collections::BTreeMap;
 
@@ -9,16 +11,17 @@ use crate::features::{Feature, Features};
 use crate::record::TrialRecord;
 use crate::shard::Shard;
 
-/// Returns whether a feature describes the expected outcome of an operator step. Such features are excluded from pairs
-/// and triples, because there are too many of them.
+/// Returns whether a feature describes the expected outcome of an operator step. Such features are excluded from pairs,
+/// because there are too many of them.
 pub fn is_outcome(feature: &str) -> bool {
     feature.contains(':')
 }
 
-/// The index of a feature in the list of features whose pairs and triples are tracked.
+/// The index of a feature in the list of features whose pairs are tracked.
 type FeatureIndex = usize;
 
 /// The combinations of features that trials have covered.
+#[derive(Clone)]
 pub struct Coverage {
     /// The shard, which determines which combinations to prefer when choosing trials.
     shard: Shard,
@@ -28,14 +31,12 @@ pub struct Coverage {
     started: u32,
     /// The statistics of each feature, indexed by its number.
     yields: Vec<FeatureStats>,
-    /// The features that form pairs and triples, in index order.
+    /// The features that form pairs, in index order.
     combined: Vec<&'static Feature>,
     outcomes: Vec<&'static Feature>,
     /// The statistics of each pair of features, indexed by [`pair_at`]. They are stored contiguously, because each
     /// trial updates many pairs.
     pairs: Vec<Tried>,
-    /// The statistics of each triple of features, indexed by [`triple_at`].
-    triples: Vec<TriedTriple>,
 }
 
 /// How often and when a pair of features was tested. The counts are zero if the pair is possible but untested.
@@ -48,20 +49,12 @@ struct Tried {
     in_progress: u32,
 }
 
-/// How often a triple of features was tested. There are many triples, so the counters are small and saturate.
-#[derive(Clone, Copy, Default)]
-struct TriedTriple {
-    is_possible: bool,
-    in_progress: u8,
-    times: u16,
-}
-
 /// The statistics of the trials with one feature.
 #[derive(Clone, Copy, Default)]
 struct FeatureStats {
     /// Whether any plan had the feature.
     is_known: bool,
-    /// The feature's index in `Coverage::combined`, or `None` if its pairs and triples are not tracked.
+    /// The feature's index in `Coverage::combined`, or `None` if its pairs are not tracked.
     index: Option<FeatureIndex>,
     /// The number of sampled plans that have the feature.
     sampled: u32,
@@ -76,8 +69,6 @@ struct FeatureStats {
 pub struct CoverageSummary {
     pub pairs: usize,
     pub pairs_possible: usize,
-    pub triples: usize,
-    pub triples_possible: usize,
     /// A pair that has never been covered, or else the least recently covered pair.
     pub oldest_gap: Option<Gap>,
 }
@@ -91,29 +82,29 @@ pub struct Gap {
 
 impl Default for Coverage {
     fn default() -> Self {
-        Coverage::of_shard(Shard::UNSHARDED)
-    }
-}
-
-impl Coverage {
-    /// Returns an empty coverage tracker that prefers the combinations assigned to `shard`. The other shards cover the
-    /// remaining combinations concurrently, without any communication.
-    pub fn of_shard(shard: Shard) -> Coverage {
         Coverage {
-            shard,
+            shard: Shard::UNSHARDED,
             sampled: 0,
             started: 0,
             yields: Vec::new(),
             combined: Vec::new(),
             outcomes: Vec::new(),
             pairs: Vec::new(),
-            triples: Vec::new(),
         }
     }
+}
 
-    /// Records that the feature pairs and triples of a randomly generated plan can be tested.
+impl Coverage {
+    /// Prefers the combinations assigned to `shard`. The other shards cover the remaining combinations concurrently,
+    /// without any communication.
+    #[must_use]
+    pub fn of_shard(self, shard: Shard) -> Coverage {
+        Coverage { shard, ..self }
+    }
+
+    /// Records that the feature pairs of a randomly generated plan can be tested.
     pub fn is_possible(&mut self, features: &Features) {
-        self.change(features, |_| {}, |_| {});
+        self.change(features, |_| {});
         self.sampled += 1;
         for feature in features.all() {
             self.yield_of(feature).sampled += 1;
@@ -125,14 +116,12 @@ impl Coverage {
         let Some(tried) = trial.tried() else {
             return self.in_vain(&trial.features);
         };
-        self.change(
-            tried,
-            |pair| {
-                pair.times += 1;
-                pair.last = pair.last.max(Some(trial.started));
-            },
-            |triple| triple.times = triple.times.saturating_add(1),
-        );
+        // The ledger stores whole seconds.
+        let started = Timestamp::from_second(trial.started.as_second()).ok();
+        self.change(tried, |pair| {
+            pair.times += 1;
+            pair.last = pair.last.max(started);
+        });
         for feature in tried.all() {
             let of_feature = self.yield_of(feature);
             of_feature.trials += 1;
@@ -151,51 +140,34 @@ impl Coverage {
     /// Marks a trial as running, so that concurrent trials prefer other combinations.
     pub fn start(&mut self, features: &Features) {
         self.started += 1;
-        self.change(
-            features,
-            |pair| pair.in_progress += 1,
-            |triple| triple.in_progress = triple.in_progress.saturating_add(1),
-        );
+        self.change(features, |pair| pair.in_progress += 1);
     }
 
     /// Marks a running trial as finished.
     pub fn end(&mut self, features: &Features) {
-        self.change(
-            features,
-            |pair| pair.in_progress = pair.in_progress.saturating_sub(1),
-            |triple| triple.in_progress = triple.in_progress.saturating_sub(1),
-        );
+        self.change(features, |pair| {
+            pair.in_progress = pair.in_progress.saturating_sub(1)
+        });
     }
 
-    /// Updates the entry of each pair and triple of `features`.
-    fn change(
-        &mut self,
-        features: &Features,
-        change_pair: impl Fn(&mut Tried),
-        change_triple: impl Fn(&mut TriedTriple),
-    ) {
+    /// Updates the entry of each pair of `features`.
+    fn change(&mut self, features: &Features, change_pair: impl Fn(&mut Tried)) {
         let indexes = self.indexes(features);
         for pair in pairs(&indexes) {
             let pair = &mut self.pairs[pair_at(pair)];
             pair.is_possible = true;
             change_pair(pair);
         }
-        for triple in triples(&indexes) {
-            let triple = &mut self.triples[triple_at(triple)];
-            triple.is_possible = true;
-            change_triple(triple);
-        }
     }
 
     /// Returns the score of a candidate trial with these features.
     ///
-    /// New pairs and triples raise the score, as do features that were rarely tested or produced findings. Features
+    /// New pairs raise the score, as do features that were rarely tested or produced findings. Features
     /// whose recent trials were inconclusive lower the score, so they are chosen only once everything else is covered.
     /// A pair that is assigned to another shard has less weight. The trials of other shards are unknown, so the number
     /// that tested a feature is estimated from how often the feature occurs in random plans.
     pub fn worth(&mut self, features: &Features) -> f64 {
         const RARE: f64 = 400.0;
-        const TRIPLE: f64 = 0.01;
         const IN_VAIN: f64 = 0.25;
         const OF_OTHERS: f64 = 0.3;
         let indexes = self.indexes(features);
@@ -204,11 +176,6 @@ impl Coverage {
             let tried = self.pairs[pair_at(pair)];
             part / f64::from(1 + tried.times + tried.in_progress)
         });
-        let is_new = |triple: &[FeatureIndex; 3]| {
-            let tried = self.triples[triple_at(*triple)];
-            (tried.times, tried.in_progress) == (0, 0)
-        };
-        let triples = triples(&indexes).filter(is_new).count() as f64;
         let started_by_others = f64::from(self.started) * f64::from(self.shard.total() - 1);
         let yields = || features.all().map(|feature| self.yields[feature.number]);
         let rare = yields().map(|of_feature| {
@@ -220,7 +187,7 @@ impl Coverage {
         // A single inconclusive trial is ignored. It is usually caused by host load, and it may have triggered a bug.
         let in_vain = yields().map(|of_feature| of_feature.in_vain.saturating_sub(1).min(8));
         let chance = IN_VAIN.powi(in_vain.sum::<u32>() as i32);
-        (pairs.sum::<f64>() + TRIPLE * triples + rare.sum::<f64>()) * chance
+        (pairs.sum::<f64>() + rare.sum::<f64>()) * chance
     }
 
     /// Returns whether a pair is assigned to this shard.
@@ -240,7 +207,6 @@ impl Coverage {
 
     pub fn summary(&self) -> CoverageSummary {
         let possible = || self.pairs.iter().filter(|pair| pair.is_possible);
-        let triples = || self.triples.iter().filter(|triple| triple.is_possible);
         let indexes: Vec<FeatureIndex> = (0..self.combined.len()).collect();
         let oldest = pairs(&indexes)
             .map(|pair| (self.pairs[pair_at(pair)], pair))
@@ -249,8 +215,6 @@ impl Coverage {
         CoverageSummary {
             pairs: possible().filter(|pair| pair.times > 0).count(),
             pairs_possible: possible().count(),
-            triples: triples().filter(|triple| triple.times > 0).count(),
-            triples_possible: triples().count(),
             oldest_gap: oldest.map(|(tried, pair)| Gap {
                 pair: pair.map(|index| self.combined[index].label.clone()),
                 last: tried.last,
@@ -258,7 +222,7 @@ impl Coverage {
         }
     }
 
-    /// Returns the indexes of the features that form pairs and triples, which excludes step outcomes. They are
+    /// Returns the indexes of the features that form pairs, which excludes step outcomes. They are
     /// sorted, so that each combination has one canonical form.
     fn indexes(&mut self, features: &Features) -> Vec<FeatureIndex> {
         let indexes = features
@@ -290,12 +254,10 @@ impl Coverage {
         let index = self.combined.len();
         of_feature.index = Some(index);
         self.combined.push(feature);
-        // Grow `pairs` and `triples` to hold every combination with the new feature. The required length is the
+        // Grow `pairs` to hold every combination with the new feature. The required length is the
         // position of the first combination that would use the next feature index.
         let pairs = pair_at([0, index + 1]);
         self.pairs.resize(pairs, Tried::default());
-        let triples = triple_at([0, 1, index + 1]);
-        self.triples.resize(triples, TriedTriple::default());
     }
 }
 
@@ -304,21 +266,10 @@ fn pairs(indexes: &[FeatureIndex]) -> impl Iterator<Item = [FeatureIndex; 2]> + 
     all.flat_map(|(at, higher)| indexes[..at].iter().map(|lower| [*lower, *higher]))
 }
 
-fn triples(indexes: &[FeatureIndex]) -> impl Iterator<Item = [FeatureIndex; 3]> + '_ {
-    let all = indexes.iter().enumerate();
-    all.flat_map(|(at, highest)| pairs(&indexes[..at]).map(|[low, high]| [low, high, *highest]))
-}
-
 /// Returns the position of a pair in the list of all pairs. Adding a feature only appends to that list. The lower
 /// index must come first.
 fn pair_at([low, high]: [FeatureIndex; 2]) -> usize {
     high * high.saturating_sub(1) / 2 + low
-}
-
-/// Like [`pair_at`], for triples.
-fn triple_at([low, high, highest]: [FeatureIndex; 3]) -> usize {
-    let below = highest * highest.saturating_sub(1) * highest.saturating_sub(2) / 6;
-    below + pair_at([low, high])
 }
 
 #[cfg(test)]
@@ -346,12 +297,15 @@ mod tests {
         coverage.add(&record("a b c"));
         let summary = coverage.summary();
         assert_eq!((summary.pairs, summary.pairs_possible), (3, 5));
-        assert_eq!((summary.triples, summary.triples_possible), (1, 2));
         let gap = summary.oldest_gap.expect("two pairs were never covered");
         assert!(gap.pair.contains(&"d".to_owned()) && gap.last.is_none());
         assert!(coverage.worth(&set("a b d")) > coverage.worth(&set("a b c")));
         coverage.add(&record("a b d"));
         assert!(coverage.summary().oldest_gap.unwrap().last.is_some());
+        let mut stored: Coverage =
+            serde_json::from_str(&serde_json::to_string(&coverage).unwrap()).unwrap();
+        assert_eq!(stored.summary(), coverage.summary());
+        assert_eq!(stored.worth(&set("a b d")), coverage.worth(&set("a b d")));
     }
 
     const FEATURES: u64 = 40;
@@ -369,7 +323,7 @@ mod tests {
     fn left_by(shards: &[Shard], trials: usize) -> usize {
         let mut all = Coverage::default();
         for (at, shard) in shards.iter().enumerate() {
-            let mut own = Coverage::of_shard(*shard);
+            let mut own = Coverage::default().of_shard(*shard);
             let mut rng = SeededRng::new([1; 32], at as u64);
             (0..100).for_each(|_| own.is_possible(&plan(&mut rng)));
             for _ in 0..trials {

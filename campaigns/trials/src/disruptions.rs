@@ -19,7 +19,7 @@ pub(crate) fn disruptions(
         .iter()
         .filter_map(|one| Some((one, entry_of(one, context)?)));
     let mut blamed = Vec::from_iter(located.clone().filter(|(one, entry)| {
-        one.severity() == Severity::Availability && (one.said.is_some() || Some(*entry) < last_lost)
+        one.severity == Severity::Availability && (one.said.is_some() || Some(*entry) < last_lost)
     }));
     // An outage has the same ID whatever its cause, so blame it only if no node had failed by then.
     let failures = blamed.iter().filter(|(one, _)| !one.is_timing_related());

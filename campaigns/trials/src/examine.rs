@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use keyquake_runner::{with_causes, with_relative_paths};
 
 use super::engine::FinishedTrial;
-use super::read::read_finished;
+use super::read::record_finished;
 use super::work_dir::{discard, remove};
 use crate::{TrialNote, TrialRecord};
 
@@ -37,7 +37,7 @@ pub fn examine(finished: FinishedTrial, note: TrialNote) -> ExaminedTrial {
     };
     let read = || {
         note.write(&dir)?;
-        read_finished(&dir)
+        record_finished(&dir)
     };
     let free_space_and_read = || {
         free_space(&dir);

@@ -37,7 +37,7 @@ impl PartialEq for Feature {
 impl Eq for Feature {}
 
 impl Feature {
-    fn of(label: &str) -> &'static Feature {
+    pub(crate) fn of(label: &str) -> &'static Feature {
         let known = LABELS.read().unwrap_or_else(PoisonError::into_inner);
         if let Some(feature) = known.get(label) {
             return feature;
@@ -71,6 +71,11 @@ impl Features {
         self.values(FeatureKind::Fault)
     }
 
+    /// Returns the label of each workload.
+    pub fn workloads(&self) -> impl Iterator<Item = &'static str> + '_ {
+        self.values(FeatureKind::Workload)
+    }
+
     pub fn has_steps(&self) -> bool {
         self.values(FeatureKind::Step).next().is_some()
     }
@@ -102,6 +107,11 @@ impl Features {
 
     pub fn is_disjoint(&self, others: &Features) -> bool {
         !self.iter().any(|label| others.contains(label))
+    }
+
+    #[must_use]
+    pub fn intersection(&self, others: &Features) -> Features {
+        Features(self.all().filter(|one| others.0.contains(one)).collect())
     }
 
     fn of(mut all: Vec<&'static Feature>) -> Features {

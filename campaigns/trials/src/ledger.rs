@@ -1,4 +1,4 @@
-//! Stores the results of trials in an embedded database. Each write is synced, so a killed process loses no entry.
+//! Stores the results of a resumable command in an embedded database. Each write is synced, so a killed process loses no entry.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -7,7 +7,6 @@ use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use keyquake_plan::Frequency;
 use rayon::prelude::*;
 use redb::backends::InMemoryBackend;
 use redb::{
@@ -18,7 +17,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::progress::warn;
-use crate::TrialRecord;
 
 /// The table of JSON entries. A new format must use a new table name, which causes the entries to be rebuilt.
 const ENTRIES: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("entries 1");
@@ -28,37 +26,13 @@ const BATCH: usize = 10_000;
 /// to it.
 const COPIES: usize = 3;
 
-/// A value that can be stored in a ledger.
-pub trait LedgerEntry: Serialize + DeserializeOwned + Send {
-    /// Parses an entry. Returns `None` if this version cannot read it.
-    fn read(json: &[u8]) -> Option<Self> {
-        serde_json::from_slice(json).ok()
-    }
-
-    fn to_json(&self) -> serde_json::Result<Vec<u8>> {
-        serde_json::to_vec(self)
-    }
-}
-
-impl LedgerEntry for Frequency {}
-
-impl LedgerEntry for TrialRecord {
-    fn read(json: &[u8]) -> Option<TrialRecord> {
-        TrialRecord::read(json)
-    }
-
-    fn to_json(&self) -> serde_json::Result<Vec<u8>> {
-        TrialRecord::to_json(self)
-    }
-}
-
 pub struct Ledger<E> {
     path: PathBuf,
     database: Database,
     _entries: PhantomData<E>,
 }
 
-impl<E: LedgerEntry> Ledger<E> {
+impl<E: Serialize + DeserializeOwned + Send> Ledger<E> {
     /// Opens or creates the database. A corrupt file is renamed and replaced, because all entries can be rebuilt.
     pub fn open(path: &Path) -> anyhow::Result<Ledger<E>> {
         let database = match Database::create(path) {
@@ -107,20 +81,10 @@ impl<E: LedgerEntry> Ledger<E> {
 
     /// Adds or replaces an entry, and syncs it to disk.
     pub fn put(&self, key: &str, entry: &E) -> anyhow::Result<()> {
-        self.put_all(std::iter::once((key, entry)))
-    }
-
-    /// Adds or replaces several entries atomically, and syncs them to disk.
-    pub fn put_all<'a>(&self, entries: impl Iterator<Item = (&'a str, &'a E)>) -> anyhow::Result<()>
-    where
-        E: 'a,
-    {
         let write = || -> anyhow::Result<()> {
             let writing = self.database.begin_write()?;
             let mut table = writing.open_table(ENTRIES)?;
-            for (key, entry) in entries {
-                table.insert(key, entry.to_json()?.as_slice())?;
-            }
+            table.insert(key, serde_json::to_vec(entry)?.as_slice())?;
             drop(table);
             Ok(writing.commit()?)
         };
@@ -132,7 +96,7 @@ impl<E: LedgerEntry> Ledger<E> {
     }
 }
 
-fn entries<E: LedgerEntry>(database: &Database) -> anyhow::Result<BTreeMap<String, E>> {
+fn entries<E: DeserializeOwned + Send>(database: &Database) -> anyhow::Result<BTreeMap<String, E>> {
     let table = match database.begin_read()?.open_table(ENTRIES) {
         Err(TableError::TableDoesNotExist(_)) => return Ok(BTreeMap::new()),
         table => table?,
@@ -150,7 +114,7 @@ fn entries<E: LedgerEntry>(database: &Database) -> anyhow::Result<BTreeMap<Strin
         }
         let entries = texts
             .into_par_iter()
-            .filter_map(|(key, text)| Some((key, E::read(&text)?)));
+            .filter_map(|(key, text)| Some((key, serde_json::from_slice(&text).ok()?)));
         all.extend(entries.collect::<Vec<_>>());
     }
 }
@@ -178,8 +142,6 @@ fn free_name(path: &Path) -> PathBuf {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    impl LedgerEntry for u32 {}
 
     #[test]
     fn entries_persist_and_a_corrupt_ledger_is_replaced() {

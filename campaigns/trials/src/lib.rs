@@ -2,8 +2,9 @@
 //! crash-points.
 //!
 //! A command has a [`TrialQueue`](engine::TrialQueue), which chooses the next trial. The [`engine`] runs as many
-//! trials concurrently as [`width`] allows, [`progress`] displays them, and the [`ledger`] stores their results. A
-//! [`TrialRecord`] has a trial's features and findings, and [`Coverage`] counts the combinations of all trials.
+//! trials concurrently as [`width`] allows, [`progress`] displays them, and the [`ledger`] lets the command resume. A
+//! [`TrialRecord`] has a trial's features and findings, the [`archive`] keeps it, and [`Coverage`] counts the
+//! combinations of all trials.
 
 #![allow(
     missing_docs,
@@ -13,6 +14,7 @@
 #[macro_use]
 extern crate keyquake_terminal;
 
+pub mod archive;
 pub mod binaries;
 pub mod clock;
 mod coverage;
@@ -34,6 +36,7 @@ pub mod runner;
 mod segment;
 pub mod setup;
 mod shard;
+pub mod situation_totals;
 pub mod situations;
 pub mod title;
 pub mod width;
@@ -42,6 +45,8 @@ pub mod work_dir;
 pub use coverage::{Coverage, CoverageSummary, Gap, is_outcome};
 pub use feature_kind::FeatureKind;
 pub use features::Features;
-pub use record::{JobShard, StartupExit, TRIAL_NOTE, TrialNote, TrialRecord, may_be_load_induced};
+pub use record::{
+    JobShard, StartupExit, TRIAL_NOTE, TrialNote, TrialOrigin, TrialRecord, may_be_load_induced,
+};
 pub use segment::Segment;
 pub use shard::Shard;

@@ -1,6 +1,6 @@
 //! Derives the features of a plan. There is a label for each release, fault, workload and setting, and for each kind of
 //! event that the plan causes. The expected outcomes of operator steps are features too, but there are too many of them
-//! to track in pairs and triples. A colon in the label marks them, and other features with many values.
+//! to track in pairs. A colon in the label marks them, and other features with many values.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,17 +1,17 @@
-//! Reads the record of a trial from its run directory.
+//! Computes the record of a trial once, and stores it in its run directory.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context;
 use keyquake_check::{name_findings, plan_context};
-use keyquake_findings::{ID_VERSION, defects, startup_exit};
+use keyquake_findings::{ID_VERSION, startup_exit};
 use keyquake_invariants::Invariant;
 use keyquake_judge::{Judgement, Verdict};
 use keyquake_plan::Plan;
 use keyquake_record::RecordedRun;
-use keyquake_results::{RunDir, Runs};
+use keyquake_results::{RunDir, Runs, write_atomically};
 use keyquake_runner::with_relative_paths;
 use serde::Deserialize;
 
@@ -22,15 +22,43 @@ use crate::{TrialNote, TrialRecord, situations};
 /// A trial counts as starved if its nodes were starved of CPU for this share of the plan's time.
 const STARVED_SHARE: f64 = 0.25;
 
-/// Reads the record of a trial that has just finished.
-pub fn read_finished(dir: &Path) -> anyhow::Result<TrialRecord> {
+/// Computes and stores the record of a trial that has just been checked.
+pub fn record_finished(dir: &Path) -> anyhow::Result<TrialRecord> {
     let run = Runs::at("").find(&dir.to_string_lossy())?;
-    read_trial(&run)?.context("the run has no verdict")
+    let record = compute(&run)?.context("the run has no verdict")?;
+    write_atomically(&run.record_json(), &serde_json::to_vec(&record)?)?;
+    Ok(record)
 }
 
-/// Reads the record from a run directory. Returns `None` for a run that was interrupted.
-pub fn read_trial(run_dir: &RunDir) -> anyhow::Result<Option<TrialRecord>> {
-    let note = TrialNote::read(run_dir.path()).unwrap_or_default();
+/// Returns the record of a run, or `None` if it was interrupted.
+pub fn read_trial(run: &RunDir) -> anyhow::Result<Option<TrialRecord>> {
+    read_or_reuse(run, None)
+}
+
+/// Like [`read_trial`], but a run that has no record of its own may use the `known` one.
+pub fn read_or_reuse(
+    run: &RunDir,
+    known: Option<&TrialRecord>,
+) -> anyhow::Result<Option<TrialRecord>> {
+    let json = std::fs::read(run.record_json()).ok();
+    let own: Option<TrialRecord> = json.and_then(|json| serde_json::from_slice(&json).ok());
+    let is_unchanged =
+        |known: &&TrialRecord| known.verdict.is_some() == run.verdict_json().exists();
+    let stored = own.or_else(|| known.filter(is_unchanged).cloned());
+    // Without the data, a new record would be worse than an outdated one.
+    match stored.filter(|record| record.has_current_ids() || !run.has_data()) {
+        // Users rename runs, and the note changes when the trial is repeated in isolation.
+        Some(record) => Ok(Some(TrialRecord {
+            id: run.id().to_owned(),
+            note: TrialNote::read(run.path()),
+            ..record
+        })),
+        None => compute(run),
+    }
+}
+
+fn compute(run_dir: &RunDir) -> anyhow::Result<Option<TrialRecord>> {
+    let note = TrialNote::read(run_dir.path());
     let mut check_result = run_dir.read_verdict().ok();
     if check_result.is_none() && note.failed.is_none() {
         return Ok(None);
@@ -48,9 +76,15 @@ pub fn read_trial(run_dir: &RunDir) -> anyhow::Result<Option<TrialRecord>> {
     let recorded = check_result
         .as_ref()
         .and_then(|_| RecordedRun::read_timeline(&run_dir.history()).ok());
-    let context = match &mut check_result {
-        Some(judgement) => name_findings(judgement, run_dir, &plan, recorded.as_ref()),
-        None => plan_context(&plan),
+    let (occurrences, context) = match (&mut check_result, &note.startup_exit) {
+        (Some(judgement), _) => name_findings(judgement, run_dir, &plan, recorded.as_ref()),
+        (None, exit) => {
+            let context = plan_context(&plan);
+            let exits = exit.iter().zip(&note.failed);
+            let found = exits
+                .map(|(exit, reason)| startup_exit(reason, exit.log_line.as_deref(), &context));
+            (found.collect(), context)
+        }
     };
     let check_ref = check_result.as_ref();
     let unchecked: BTreeMap<String, String> = (check_ref.iter().flat_map(|one| &one.invariants))
@@ -63,13 +97,6 @@ pub fn read_trial(run_dir: &RunDir) -> anyhow::Result<Option<TrialRecord>> {
         })
         .collect();
     let formats = audit_formats(run_dir).unwrap_or_default();
-    let occurrences = match (check_ref, &note.failed, &note.startup_exit) {
-        (Some(check_result), ..) => defects(check_result, Some(&context)),
-        (None, Some(reason), Some(exit)) => {
-            vec![startup_exit(reason, exit.log_line.as_deref(), &context)]
-        }
-        _ => Vec::new(),
-    };
     let disruptions = recorded
         .as_ref()
         .map(|_| disruptions(&occurrences, &context, &plan.faults));
@@ -89,6 +116,7 @@ pub fn read_trial(run_dir: &RunDir) -> anyhow::Result<Option<TrialRecord>> {
             || misses_required(&unchecked, &plan.require, &formats.uncheckable),
         unknown_format: formats.unknown_format,
         unchecked,
+        exercised: check_ref.map(exercised),
         features: features(&plan),
         tried: recorded
             .as_ref()
@@ -103,9 +131,19 @@ pub fn read_trial(run_dir: &RunDir) -> anyhow::Result<Option<TrialRecord>> {
         entries: plan.faults.len(),
         phases: phases.collect(),
         was_starved: starved > plan.time.mul_f64(STARVED_SHARE),
-        data_bytes: run_dir.has_data().then(|| run_dir.disk_bytes()),
         note,
     }))
+}
+
+fn exercised(judgement: &Judgement) -> BTreeSet<String> {
+    let decided = judgement
+        .invariants
+        .iter()
+        .filter(|one| one.verdict != Verdict::Inconclusive);
+    decided
+        .filter(|one| !one.is_unexercised())
+        .map(|one| one.id.clone())
+        .collect()
 }
 
 /// The fields of `audit.json` that describe the formats that the audit cannot read.

@@ -1,6 +1,6 @@
-//! The record of a trial. It can be rebuilt entirely from the trial's run directory.
+//! The record of a trial: all that campaigns, gates and lists of findings know about it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
@@ -22,6 +22,11 @@ const NOTE_FORMAT: u32 = 1;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrialNote {
     pub format: u32,
+    #[serde(default)]
+    pub origin: TrialOrigin,
+    /// The start of the campaign that ran the trial.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub campaign: Option<Timestamp>,
     /// The number of concurrent trials, including this one.
     #[serde(rename = "side_by_side")]
     pub parallel: u32,
@@ -51,6 +56,17 @@ pub struct TrialNote {
     pub part: Option<JobShard>,
 }
 
+/// What started a run.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum TrialOrigin {
+    #[default]
+    Campaign,
+    Gate,
+    /// Any other command. Such a run has no note, and is never deleted to free space.
+    User,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StartupExit {
     /// The line of the node's log that explains the exit.
@@ -65,10 +81,11 @@ pub struct JobShard {
 }
 
 impl Default for TrialNote {
-    /// Returns the metadata for a run that is not part of a campaign.
     fn default() -> Self {
         TrialNote {
             format: NOTE_FORMAT,
+            origin: TrialOrigin::Campaign,
+            campaign: None,
             parallel: 1,
             counts: true,
             repeats: None,
@@ -89,10 +106,14 @@ impl TrialNote {
         fs::write(&path, text).with_context(|| format!("failed to write {}", path.display()))
     }
 
-    /// Reads the campaign metadata from a run directory, if it has any.
-    pub fn read(dir: &Path) -> Option<TrialNote> {
-        let text = fs::read(dir.join(TRIAL_NOTE)).ok()?;
-        serde_json::from_slice(&text).ok()
+    /// Reads the metadata from a run directory.
+    pub fn read(dir: &Path) -> TrialNote {
+        let text = fs::read(dir.join(TRIAL_NOTE)).ok();
+        let note = text.and_then(|text| serde_json::from_slice(&text).ok());
+        note.unwrap_or(TrialNote {
+            origin: TrialOrigin::User,
+            ..TrialNote::default()
+        })
     }
 }
 
@@ -112,6 +133,9 @@ pub struct TrialRecord {
     /// The reason for each inconclusive invariant, by ID. A violated trial can have some too.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unchecked: BTreeMap<String, String>,
+    /// The IDs of the invariants that the trial could have violated, or `None` if they are unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exercised: Option<BTreeSet<String>>,
     /// Whether the trial ended early, completed too few operations, injected a fault that had no effect, or could not
     /// check an invariant that its plan requires. The findings of such a trial are still reported, but the absence of
     /// other findings proves nothing.
@@ -150,8 +174,6 @@ pub struct TrialRecord {
     /// Whether the nodes were starved of CPU for much of the trial.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub was_starved: bool,
-    /// The size on disk in bytes, or `None` once the data was deleted.
-    pub data_bytes: Option<u64>,
     pub note: TrialNote,
 }
 
@@ -165,16 +187,6 @@ pub fn may_be_load_induced<'a>(
 }
 
 impl TrialRecord {
-    /// Parses a record from JSON, or returns `None` for an unknown format. A ledger can have many records, so this
-    /// non-generic function makes sure that the parser is compiled in this crate, which is built with optimizations.
-    pub fn read(json: &[u8]) -> Option<TrialRecord> {
-        serde_json::from_slice(json).ok()
-    }
-
-    pub fn to_json(&self) -> serde_json::Result<Vec<u8>> {
-        serde_json::to_vec(self)
-    }
-
     pub fn shows(&self, signature: &Signature) -> bool {
         has(&self.occurrences, signature)
     }
@@ -186,28 +198,6 @@ impl TrialRecord {
         let mut all = self.occurrences.iter().chain(masked);
         let current = all.clone().find(|one| one.has_current_id(id));
         current.or_else(|| all.find(|one| one.has_id(id)))
-    }
-
-    /// Returns a copy with only the fields needed to aggregate findings. The other fields are expensive to copy.
-    pub fn for_findings(&self) -> TrialRecord {
-        self.with_occurrences(self.occurrences.clone())
-    }
-
-    /// Like [`TrialRecord::for_findings`], but with different occurrences.
-    pub fn with_occurrences(&self, occurrences: Vec<FindingOccurrence>) -> TrialRecord {
-        TrialRecord {
-            id: self.id.clone(),
-            started: self.started,
-            system: self.system.clone(),
-            builds: self.builds.clone(),
-            verdict: self.verdict,
-            occurrences,
-            plan_s: self.plan_s,
-            entries: self.entries,
-            machine: self.machine.clone(),
-            note: self.note.clone(),
-            ..TrialRecord::default()
-        }
     }
 
     /// Returns the reason for a missing verdict.
@@ -248,9 +238,7 @@ impl TrialRecord {
 
     /// Returns whether the findings are grouped and named by the rules of this version.
     pub fn has_current_ids(&self) -> bool {
-        self.occurrences
-            .iter()
-            .all(|one| self.id_version >= ID_VERSION && one.scope.is_some())
+        self.id_version >= ID_VERSION || self.occurrences.is_empty()
     }
 }
 

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::binaries::{digests, own_digest};
 use super::engine::Trial;
-use super::ledger::{Ledger, LedgerEntry};
+use super::ledger::Ledger;
 use super::planned::PlannedTrials;
 use super::setup::TrialSetup;
 
@@ -30,8 +30,6 @@ struct StoredResult<R> {
     digest: String,
     result: R,
 }
-
-impl<R: Serialize + DeserializeOwned + Send> LedgerEntry for StoredResult<R> {}
 
 impl<R: Clone + Serialize + DeserializeOwned + Send> StoredResults<R> {
     pub fn open(setup: &TrialSetup) -> anyhow::Result<StoredResults<R>> {

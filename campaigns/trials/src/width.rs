@@ -52,16 +52,27 @@ impl Width {
     /// Returns a concurrency limit that adapts to the host's load. It starts at one trial per available CPU, or fewer
     /// if memory is limited.
     pub fn measured() -> Width {
+        Width::per_cpu(1)
+    }
+
+    /// Like [`Self::measured`], for a campaign, most of whose trials have a light load.
+    pub fn of_campaign() -> Width {
+        Width::per_cpu(2)
+    }
+
+    fn per_cpu(trials: usize) -> Width {
         let cpus = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
         let groups = OwnCgroups::find();
         let quotas = groups.quotas();
-        let quota = quotas.iter().map(|quota| quota.cpus.ceil() as usize);
+        let quota = quotas
+            .iter()
+            .map(|quota| quota.cpus.ceil() as usize * trials);
         let memory = groups
             .free_memory()
             .map(|(_, bytes)| bytes / MEMORY_OF_TRIAL);
         let limits = quota.chain(memory.map(|trials| trials as usize));
         Width {
-            now: limits.fold(cpus.min(MOST), usize::min).max(1),
+            now: limits.fold((cpus * trials).min(MOST), usize::min).max(1),
             load: Some(Load {
                 limits: 1..=MOST,
                 since: Instant::now(),

@@ -1,20 +1,79 @@
-//! The `causes` of a verdict: a summary of each defect of the run.
+//! The findings of a run: in full for its record, and as a summary for the `causes` of its verdict.
 
 use std::collections::BTreeSet;
 
-use keyquake_judge::{Consequence, Judgement, RootCause};
+use keyquake_invariants::{Anomaly, Invariant};
+use keyquake_judge::{Consequence, Judgement, RootCause, Violation};
 
 use crate::context::FindingContext;
-use crate::defects::{Cause, Defect, causes};
+use crate::defects::{Cause, Defect, Group, causes, keyless, scopes, violations};
+use crate::occurrence::FindingOccurrence;
+use crate::signature::Signature;
+use crate::text::shortened;
+use crate::upgrade::naming::EarlierNaming;
 
-/// Returns one entry for each defect that [`defects`](crate::defects()) returns, in the same order.
-pub fn root_causes(judgement: &Judgement, context: Option<&FindingContext>) -> Vec<RootCause> {
-    let empty = FindingContext::default();
-    let context = context.unwrap_or(&empty);
-    causes(judgement, context)
-        .iter()
-        .map(|cause| summary(cause, context))
-        .collect()
+/// The maximum length of a stored explanation, in characters.
+const EXPLANATION: usize = 600;
+
+/// Groups the violations of a run, and returns both forms of its findings, starting with the first root cause.
+pub fn group_violations(
+    judgement: &Judgement,
+    context: &FindingContext,
+) -> (Vec<FindingOccurrence>, Vec<RootCause>) {
+    let earlier = EarlierNaming::of(&judgement.invariants, context);
+    let of_group = |group| occurrence(group, context, &earlier);
+    let causes = causes(judgement, context);
+    let both = causes.iter().map(|cause| {
+        let full = FindingOccurrence {
+            behind: cause.consequences.iter().map(of_group).collect(),
+            ..of_group(&cause.root)
+        };
+        (full, summary(cause, context))
+    });
+    both.unzip()
+}
+
+/// Returns the defect of a run that has no verdict because a node exited while the cluster was starting. It has the same
+/// ID as any other exit with that log line.
+pub fn startup_exit(
+    explanation: &str,
+    log_line: Option<&str>,
+    context: &FindingContext,
+) -> FindingOccurrence {
+    let violation = Violation {
+        anomaly: Anomaly::Exit.into(),
+        explanation: explanation.to_owned(),
+        said: log_line.map(str::to_owned),
+        ..Violation::default()
+    };
+    let group = Group {
+        first: Defect::of(Invariant::RolRestart.as_str(), &violation, context),
+        others: Vec::new(),
+    };
+    occurrence(&group, context, &EarlierNaming::of(&[], context))
+}
+
+fn occurrence(
+    group: &Group<'_>,
+    context: &FindingContext,
+    earlier: &EarlierNaming<'_>,
+) -> FindingOccurrence {
+    let (first, violation) = (&group.first, group.first.violation);
+    FindingOccurrence {
+        signature: Signature::of_store(context.store.as_deref(), &first.name.signature),
+        earlier: earlier.ids(group),
+        title: first.name.title.clone(),
+        severity: first.name.severity,
+        expected: keyless::expectation(first).or_else(|| context.expectation(violation)),
+        violations: violations::violations(group.all(), context),
+        scope: scopes::scope(group, context),
+        invariant: first.invariant.to_owned(),
+        anomaly: violation.anomaly.clone(),
+        explanation: shortened(&violation.explanation, EXPLANATION),
+        time_ns: violation.time_ns,
+        said: group.log_line(),
+        behind: Vec::new(),
+    }
 }
 
 fn summary(cause: &Cause<'_>, context: &FindingContext) -> RootCause {
@@ -71,8 +130,7 @@ fn summary(cause: &Cause<'_>, context: &FindingContext) -> RootCause {
 
 #[cfg(test)]
 mod tests {
-    use keyquake_invariants::Anomaly;
-    use keyquake_judge::{InvariantVerdict, Location, Stats, Verdict, Violation};
+    use keyquake_judge::{InvariantVerdict, Location, Stats, Verdict};
 
     use super::*;
 
@@ -83,7 +141,7 @@ mod tests {
             causes: Vec::new(),
             stats: Stats::default(),
         };
-        super::root_causes(&judgement, None)
+        group_violations(&judgement, &FindingContext::default()).1
     }
 
     fn broken(id: &str, findings: Vec<Violation>) -> InvariantVerdict {

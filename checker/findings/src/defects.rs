@@ -2,36 +2,32 @@
 //! it, so that a bug has the same name in every run. A defect's consequences are listed under it.
 
 mod catch_alls;
-mod clients;
-mod disks;
-mod earlier_ids;
-mod exits;
+pub(crate) mod clients;
+pub(crate) mod disks;
+pub(crate) mod exits;
 mod follows;
-mod keyless;
-mod outages;
-mod scopes;
-mod steps;
-mod violations;
+pub(crate) mod keyless;
+pub(crate) mod outages;
+pub(crate) mod scopes;
+pub(crate) mod steps;
+pub(crate) mod violations;
 
 use std::collections::BTreeMap;
 
-use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::{FindingName, Judgement, Severity, Violation};
 
 use crate::context::FindingContext;
-use crate::occurrence::FindingOccurrence;
 use crate::roles::Role;
 use crate::signature::Signature;
 use crate::violation::Circumstances;
 pub use catch_alls::add_store_errors;
 use clients::Symptom;
 pub use clients::power_loss;
-use earlier_ids::EarlierIds;
 
 /// The layer in which a defect appears. The variants are ordered so that a defect's cause is always in the same layer
 /// or an earlier one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Kind {
+pub(crate) enum Kind {
     /// An operator step had an outcome that is not allowed.
     Step,
     /// Clients received incorrect responses, or none, during a cutover or from a halted node.
@@ -65,19 +61,19 @@ enum Kind {
 /// What identifies a bug. The title and the severity are built from the same facts as the signature, so that they hold
 /// for every occurrence of an ID.
 #[derive(Clone)]
-struct Name {
-    kind: Kind,
-    signature: String,
-    title: String,
-    severity: Severity,
+pub(crate) struct Name {
+    pub kind: Kind,
+    pub signature: String,
+    pub title: String,
+    pub severity: Severity,
 }
 
 /// A finding, together with the name of the bug that it reveals.
 #[derive(Clone)]
 pub(crate) struct Defect<'a> {
-    name: Name,
+    pub name: Name,
     /// The signature that the defect had before the store's error made it specific.
-    catch_all: Option<String>,
+    pub catch_all: Option<String>,
     /// Whether this finding is only an effect of another defect, and has taken that defect's name.
     is_symptom: bool,
     /// For a stale read, the role of the node that served it.
@@ -88,7 +84,11 @@ pub(crate) struct Defect<'a> {
 }
 
 impl<'a> Defect<'a> {
-    fn of(invariant: &'a str, violation: &'a Violation, context: &FindingContext) -> Defect<'a> {
+    pub fn of(
+        invariant: &'a str,
+        violation: &'a Violation,
+        context: &FindingContext,
+    ) -> Defect<'a> {
         let name = exits::name(violation)
             .or_else(|| steps::name(invariant, violation, context))
             .or_else(|| outages::name(invariant, violation, context))
@@ -132,7 +132,7 @@ impl<'a> Defect<'a> {
         self.about_file(file.map(disks::significant_part))
     }
 
-    fn about_file(&self, file: Option<&str>) -> Option<String> {
+    pub fn about_file(&self, file: Option<&str>) -> Option<String> {
         let of_file = || file.map(|file| disks::kind_of_file(file).to_owned());
         self.violation.about.clone().or_else(of_file)
     }
@@ -146,7 +146,7 @@ impl<'a> Defect<'a> {
 #[derive(Clone)]
 pub(crate) struct Group<'a> {
     pub first: Defect<'a>,
-    others: Vec<Defect<'a>>,
+    pub others: Vec<Defect<'a>>,
 }
 
 impl Group<'_> {
@@ -189,71 +189,12 @@ impl Group<'_> {
             severity: name.severity,
         }
     }
-
-    fn occurrence(&self, context: &FindingContext, earlier: &EarlierIds<'_>) -> FindingOccurrence {
-        let first = &self.first;
-        let of_store = |text: &str| Signature::of_store(context.store.as_deref(), text);
-        FindingOccurrence {
-            renamed: earlier.renamed(self),
-            signature: of_store(&first.name.signature),
-            catch_alls: self
-                .all()
-                .filter_map(|one| one.catch_all.as_deref())
-                .map(of_store)
-                .collect(),
-            former: Some(earlier_ids::former(self)),
-            said: self.log_line(),
-            severity: Some(first.name.severity),
-            title: first.name.title.clone(),
-            expected: keyless::expectation(first).or_else(|| context.expectation(first.violation)),
-            scope: Some(scopes::scope(self, context)),
-            violations: violations::violations(self.all(), context),
-            ..FindingOccurrence::of(first.invariant, first.violation)
-        }
-    }
 }
 
 /// A defect that no other defect explains, and its consequences.
 pub(crate) struct Cause<'a> {
     pub root: Group<'a>,
     pub consequences: Vec<Group<'a>>,
-}
-
-/// Returns the defects of a run, starting with the first root cause.
-pub fn defects(judgement: &Judgement, context: Option<&FindingContext>) -> Vec<FindingOccurrence> {
-    let empty = FindingContext::default();
-    let context = context.unwrap_or(&empty);
-    let earlier = EarlierIds::of(&judgement.invariants, context);
-    let occurrence = |cause: &Cause<'_>| FindingOccurrence {
-        behind: cause
-            .consequences
-            .iter()
-            .map(|group| group.occurrence(context, &earlier))
-            .collect(),
-        ..cause.root.occurrence(context, &earlier)
-    };
-    causes(judgement, context).iter().map(occurrence).collect()
-}
-
-/// Returns the defect of a run that has no verdict because a node exited while the cluster was starting. It has the same
-/// ID as any other exit with that log line.
-pub fn startup_exit(
-    explanation: &str,
-    log_line: Option<&str>,
-    context: &FindingContext,
-) -> FindingOccurrence {
-    let violation = Violation {
-        anomaly: Anomaly::Exit.into(),
-        explanation: explanation.to_owned(),
-        said: log_line.map(str::to_owned),
-        ..Violation::default()
-    };
-    let first = Defect::of(Invariant::RolRestart.as_str(), &violation, context);
-    Group {
-        first,
-        others: Vec::new(),
-    }
-    .occurrence(context, &EarlierIds::of(&[], context))
 }
 
 /// Groups the findings of a run by cause. Verdicts, reports, the ledger and the gate all use this grouping.

@@ -10,7 +10,7 @@ use std::io::{self, BufRead, BufReader};
 use std::path::Path;
 
 use keyquake_invariants::Anomaly;
-use keyquake_record::{ObjectEntry, Violation, legacy};
+use keyquake_record::{ObjectEntry, Violation, upgrade};
 use serde_json::Value;
 
 /// The prefix of the note that a client attaches to a response with duplicates. The element follows it:
@@ -65,7 +65,7 @@ fn parse_note(note: &str) -> Option<(&str, &str)> {
         let element = class.strip_prefix(ANOMALY.as_str())?.strip_prefix(' ')?;
         Some((element, what))
     });
-    tagged.or_else(|| legacy::duplicate_element(note))
+    tagged.or_else(|| upgrade::duplicate_element(note))
 }
 
 /// Returns the element that a response contained several times. The history lists each element only once.

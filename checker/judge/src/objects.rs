@@ -15,8 +15,8 @@ use elle_rs::transactions;
 use elle_rs::txn::TransactionsError;
 use keyquake_invariants::{Anomaly, Invariant, ObjectModel};
 use keyquake_record::{
-    InvariantVerdict, Location, ObjectEntry, Verdict, Violation, counted, legacy, node_position,
-    object_entries,
+    InvariantVerdict, Location, ObjectEntry, Verdict, Violation, counted, node_position,
+    object_entries, upgrade,
 };
 use serde_json::Value;
 
@@ -135,7 +135,7 @@ impl ObjectHistory {
             // or name its workload in the explanation.
             None => {
                 violation.location.file.as_ref() == Some(&one.name)
-                    || legacy::names_workload(&violation.explanation, one.workload)
+                    || upgrade::names_workload(&violation.explanation, one.workload)
             }
         };
         histories.iter().position(is_named)

@@ -4,7 +4,7 @@
 //! and node exits. Checkers, findings and report pages read a run through these types and never parse its messages.
 //!
 //! The events in `history.kqh` are part of the `elle-rs` API, and their details are free text. A run therefore also
-//! stores these details as [`Facts`] in a second file. For runs of released versions, [`legacy`] recovers them from
+//! stores these details as [`Facts`] in a second file. For runs of released versions, [`upgrade`] recovers them from
 //! the text.
 //!
 //! The history checkers and the disk audit both return an [`InvariantVerdict`]. It is defined here so that neither
@@ -14,7 +14,6 @@ mod cpu_load;
 mod evidence;
 mod facts;
 mod finding_facts;
-pub mod legacy;
 mod log_level;
 mod node;
 mod node_log;
@@ -33,6 +32,7 @@ mod store_keys;
 mod store_progress;
 mod subject;
 mod timeline;
+pub mod upgrade;
 mod verdict;
 mod violation;
 mod watch_lag;

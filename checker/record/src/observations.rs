@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use crate::evidence::{EvidenceIndex, NodeProcess, NodeStart, SidecarCopy, TimeApart};
-use crate::legacy;
 use crate::node::node_position;
 use crate::probes::ProbeLog;
 use crate::starved::{StarvedTime, with_long_copies};
@@ -48,14 +47,11 @@ pub struct Leadership {
 
 impl NodeProcess {
     fn failed(&self) -> Option<FailedProcess> {
-        let code = self
-            .exit_code
-            .or_else(|| legacy::exit_code(self.ending.as_ref()?));
         Some(FailedProcess {
             node: node_position(&self.node)?,
             started_ns: self.begun_ns,
             exited_ns: self.ended_ns?,
-            code: code.filter(|code| *code != 0)?,
+            code: self.exit_code.filter(|code| *code != 0)?,
             log_line: self.log_line.clone(),
         })
     }
@@ -149,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn only_earlier_versions_have_their_exit_code_parsed() {
+    fn a_failure_is_read_from_the_exit_code() {
         let code = |ending: &str, exit_code| {
             let process = NodeProcess {
                 node: "n1".to_owned(),
@@ -162,6 +158,6 @@ mod tests {
         };
         assert_eq!(code("reworded", Some(2)), Some(2));
         assert_eq!(code("reworded", Some(0)), None);
-        assert_eq!(code("exited with code 1", None), Some(1));
+        assert_eq!(code("exited with code 1", None), None);
     }
 }

@@ -4,12 +4,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use elle_rs::history::file::{ReadError, Reader, TornTail};
-use elle_rs::history::{Action, Event, Step, Value, words};
+use elle_rs::history::{Action, Event, Step, Value};
 
 use crate::evidence::EvidenceIndex;
-use crate::facts::{EventFacts, Facts, facts_path};
-use crate::legacy;
-use crate::node_log::read_node_log;
+use crate::facts::{Facts, facts_path};
 use crate::object_entry::object_entries;
 use crate::observations::Observations;
 use crate::operations::{OpenOperations, RecordedOperation};
@@ -94,7 +92,7 @@ impl RecordedRun {
         let facts = Facts::read(&path).map_err(|error| ReadRunError::File { path, error })?;
         let timeline = Timeline::of(&events, &facts);
         let (evidence, evidence_error) = match EvidenceIndex::read(&history.with_file_name("")) {
-            Ok(evidence) => (evidence, None),
+            Ok(evidence) => (evidence.map(EvidenceIndex::with_exit_codes), None),
             Err(error) => (None, Some(error)),
         };
         let mut run = RecordedRun {
@@ -110,30 +108,6 @@ impl RecordedRun {
         };
         run.recover_log_lines();
         Ok(run)
-    }
-
-    /// Adds the reasons for exits that earlier versions left in the nodes' logs.
-    fn recover_log_lines(&mut self) {
-        let logs = self.path.with_file_name("logs");
-        let recover = |node: u16, time_ns| {
-            let log = read_node_log(&logs, &words::node(node).to_string()).ok()?;
-            legacy::exit_line(&log, time_ns)
-        };
-        for (exit, facts) in &mut self.timeline.exits {
-            if facts.log_line.is_none()
-                && !facts.is_external_signal
-                && let Some(line) = recover(exit.node, exit.time_ns)
-            {
-                facts.log_line = Some(line);
-                self.facts
-                    .0
-                    .insert(exit.index, EventFacts::Exit(facts.clone()));
-            }
-        }
-        let failed = self.observations.failed_processes.iter_mut();
-        for process in failed.filter(|process| process.log_line.is_none()) {
-            process.log_line = recover(process.node, process.exited_ns);
-        }
     }
 
     /// Visits all events of `history.kqh`.

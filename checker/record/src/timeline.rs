@@ -5,8 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use elle_rs::history::{Event, ExitEvent, FaultEvent, FaultStep, OutcomeEvent, Phase};
 use keyquake_rollout::Outcome;
 
-use crate::facts::{EventFacts, ExitFacts, Facts, FaultFacts, OutcomeFacts};
-use crate::legacy;
+use crate::facts::{ExitFacts, Facts, FaultFacts, OutcomeFacts};
 use crate::rotation::RotationFacts;
 
 /// What happened to the cluster. All times are nanoseconds since the start of the run.
@@ -192,29 +191,6 @@ impl StepOutcome {
     /// Returns whether a node halted, or a start or call was rejected.
     pub fn is_halt_or_rejection(&self) -> bool {
         matches!(self.observed, Some(Outcome::Halts(_) | Outcome::Refused(_)))
-    }
-}
-
-impl Facts {
-    pub fn of_fault(&self, event: &FaultEvent) -> FaultFacts {
-        match self.0.get(&event.index) {
-            Some(EventFacts::Fault(facts)) => facts.clone(),
-            _ => legacy::fault(event),
-        }
-    }
-
-    fn of_exit(&self, event: &ExitEvent) -> ExitFacts {
-        match self.0.get(&event.index) {
-            Some(EventFacts::Exit(facts)) => facts.clone(),
-            _ => legacy::exit(event),
-        }
-    }
-
-    fn of_outcome(&self, event: &OutcomeEvent) -> OutcomeFacts {
-        match self.0.get(&event.index) {
-            Some(EventFacts::Outcome(facts)) => facts.clone(),
-            _ => legacy::outcome(event),
-        }
     }
 }
 

@@ -8,7 +8,6 @@ use keyquake_invariants::Anomaly;
 use serde::{Deserialize, Serialize};
 
 use crate::finding_facts::FindingFacts;
-use crate::legacy;
 use crate::place::Place;
 use crate::wording::counted;
 
@@ -168,13 +167,6 @@ impl fmt::Display for Violation {
 }
 
 impl Violation {
-    /// Returns the violation's structured details. If an older version of keyquake wrote the violation, they are
-    /// reconstructed from `about`.
-    pub fn circumstances(&self) -> Option<FindingFacts> {
-        let recovered = || legacy::finding(self.about.as_deref()?);
-        self.facts.clone().or_else(recovered)
-    }
-
     /// Returns whether the violation has one of these anomalies.
     pub fn is_any(&self, anomalies: &[Anomaly]) -> bool {
         Anomaly::is_among(&self.anomaly, anomalies)

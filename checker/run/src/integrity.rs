@@ -3,7 +3,7 @@
 //! A [`Manifest`] shows exactly which files changed. Runs of earlier versions have none, so their files are compared
 //! with each other, and their new verdict with the stored one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::{fs, io};
 
 use elle_rs::history::Event;
@@ -16,10 +16,9 @@ use keyquake_results::RunDir;
 use keyquake_workloads::HISTORIES;
 
 use crate::manifest::{MANIFEST_FILE, Manifest, unreadable};
+use crate::upgrade::{NAMED_MAX, unverified_pass};
 
 const FACTS_FILE: &str = "history.facts.jsonl";
-/// The number of files that a verdict names.
-const NAMED_MAX: usize = 3;
 
 #[derive(Default)]
 pub struct Integrity {
@@ -141,7 +140,9 @@ impl Integrity {
                 (one.verdict, one.reason) = (Verdict::Inconclusive, format!("{file} {problem}"));
             }
         }
-        let reason = self.summary().or_else(|| self.unverified_pass(judgement))?;
+        let reason = self
+            .summary()
+            .or_else(|| unverified_pass(self.stored.as_ref()?, judgement))?;
         judgement.merge_history(InvariantVerdict {
             id: Invariant::SelfHistory.into(),
             verdict: Verdict::Inconclusive,
@@ -163,36 +164,6 @@ impl Integrity {
                 named.join(", ")
             )
         })
-    }
-
-    /// Explains why a run without a manifest cannot pass now if it did not pass when it was recorded.
-    fn unverified_pass(&self, judgement: &Judgement) -> Option<String> {
-        let stored = self.stored.as_ref()?;
-        if judgement.verdict != Verdict::Valid || stored.verdict == Verdict::Valid {
-            return None;
-        }
-        let worst = stored
-            .invariants
-            .iter()
-            .find(|one| one.verdict == stored.verdict)?;
-        let cited = worst
-            .findings
-            .iter()
-            .filter_map(|one| one.history.as_deref().or(one.location.file.as_deref()));
-        let mut files = Vec::from_iter(BTreeSet::from_iter(cited).into_iter().take(NAMED_MAX));
-        if Invariant::is_among(&worst.id, &[Invariant::Rev, Invariant::Watch])
-            && !files.contains(&REVISION_LOG)
-        {
-            files.push(REVISION_LOG);
-        }
-        files.push("plan.toml");
-        Some(format!(
-            "{} is {} in verdict.json, but the run's files no longer show why. Either a file is damaged (check {}), \
-             or the checker has changed. If the files are intact, delete verdict.json and check the run again",
-            keyquake_invariants::label(&worst.id),
-            worst.verdict,
-            files.join(", ")
-        ))
     }
 }
 

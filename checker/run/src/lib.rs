@@ -18,6 +18,7 @@ mod report;
 mod subject;
 mod unfinished;
 mod unknown_load;
+mod upgrade;
 
 use std::panic::resume_unwind;
 use std::path::PathBuf;
@@ -29,7 +30,7 @@ use elle_rs::certificate::Certificate;
 use elle_rs::history::stream;
 use elle_rs::verify::verify;
 use keyquake_audit::Audit;
-use keyquake_findings::add_crash_frames;
+use keyquake_findings::{FindingOccurrence, add_crash_frames};
 use keyquake_judge::{Judged, Judgement, Verdict};
 use keyquake_results::{PhaseTiming, RunDir, RunInfo, Summary};
 
@@ -60,6 +61,8 @@ pub struct JudgedRun {
     pub info: RunInfo,
     /// The overall verdict and the verdict for each invariant.
     pub judgement: Judgement,
+    /// The findings in full, unless the verdict was only read from its file.
+    pub occurrences: Option<Vec<FindingOccurrence>>,
     /// A short summary of the verdict, or `None` if there is no report.
     pub summary: Option<Summary>,
     /// The path of the HTML report, or `None` if it could not be written.
@@ -75,6 +78,7 @@ pub struct JudgedRun {
 
 struct Checked {
     checked: Judged,
+    occurrences: Vec<FindingOccurrence>,
     audit: Option<Audit>,
     /// Why the run's files may no longer show all of its violations.
     damage: Option<String>,
@@ -143,7 +147,7 @@ impl StoredRun {
         checked.judgement.require(&self.plan.require);
         let damage = self.integrity.apply(&mut checked.judgement);
         add_crash_frames(&mut checked.judgement, &self.dir.logs());
-        name_findings(
+        let (occurrences, _) = name_findings(
             &mut checked.judgement,
             &self.dir,
             &self.plan,
@@ -151,6 +155,7 @@ impl StoredRun {
         );
         Ok(Checked {
             checked,
+            occurrences,
             audit,
             damage,
         })
@@ -167,19 +172,16 @@ impl StoredRun {
             "the run is still in progress; wait for it to finish"
         );
         let info = self.dir.read_run()?;
-        let Checked {
-            checked,
-            audit,
-            damage,
-        } = self.check()?;
+        let result = self.check()?;
+        let (damage, checked) = (result.damage.as_ref(), &result.checked);
         if let Some(damage) = damage.filter(|_| self.dir.verdict_json().exists()) {
-            bail!(damage);
+            bail!("{damage}");
         }
         if let Ok(stored) = self.dir.read_verdict() {
             keep_violations(&stored, &checked.judgement)?;
         }
         self.dir.write_verdict(&checked.judgement)?;
-        Ok(self.write_reports(info, checked, audit, Vec::new()))
+        Ok(self.write_reports(info, result, Vec::new()))
     }
 
     /// Checks the run and writes the verdict, report and certificates to its directory. The verdict is written first,
@@ -193,10 +195,11 @@ impl StoredRun {
     ) -> anyhow::Result<JudgedRun> {
         // A new run has not updated `run.json` since its workloads started, because the disk may be full.
         self.info = Ok(info.clone());
-        let (checked, audit) = self.judge()?;
+        let result = self.check()?;
         let dir = &self.dir;
         let mut unwritten = Vec::new();
-        let is_stored = written(dir.write_verdict(&checked.judgement), &mut unwritten).is_some();
+        let stored = dir.write_verdict(&result.checked.judgement);
+        let is_stored = written(stored, &mut unwritten).is_some();
         if let Some(finished) = finished {
             written(Manifest::write(dir), &mut unwritten);
             let packed = keyquake_audit::pack(dir.path()).with_context(|| {
@@ -214,7 +217,7 @@ impl StoredRun {
         }
         Ok(JudgedRun {
             is_stored,
-            ..self.write_reports(info, checked, audit, unwritten)
+            ..self.write_reports(info, result, unwritten)
         })
     }
 
@@ -222,8 +225,12 @@ impl StoredRun {
     fn write_reports(
         self,
         info: RunInfo,
-        checked: Judged,
-        audit: Option<Audit>,
+        Checked {
+            checked,
+            occurrences,
+            audit,
+            ..
+        }: Checked,
         mut unwritten: Vec<anyhow::Error>,
     ) -> JudgedRun {
         let StoredRun {
@@ -247,6 +254,7 @@ impl StoredRun {
             folder: dir,
             info,
             judgement: checked.judgement,
+            occurrences: Some(occurrences),
             summary,
             page,
             is_stored: true,

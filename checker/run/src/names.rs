@@ -1,6 +1,6 @@
 //! Gives the findings of a run their IDs, titles and severities.
 
-use keyquake_findings::{FindingContext, add_store_errors, root_causes};
+use keyquake_findings::{FindingContext, FindingOccurrence, add_store_errors, group_violations};
 use keyquake_judge::{Judgement, Verdict};
 use keyquake_plan::Plan;
 use keyquake_record::RecordedRun;
@@ -23,23 +23,27 @@ pub fn read_verdict(dir: &RunDir) -> Result<Judgement, StoreError> {
     Ok(judgement)
 }
 
-/// Sets the `causes` of a verdict unless they already have names, and returns the context that the names derive from.
-/// `recorded` is `None` if the run's data was deleted.
+/// Sets the `causes` of a verdict unless they already have names, and returns its findings in full, with the context
+/// that they derive from. `recorded` is `None` if the run's data was deleted.
 pub fn name_findings(
     judgement: &mut Judgement,
     dir: &RunDir,
     plan: &Plan,
     recorded: Option<&RecordedRun>,
-) -> FindingContext {
+) -> (Vec<FindingOccurrence>, FindingContext) {
     let findings = judgement.invariants.iter().flat_map(|one| &one.findings);
     let context = recorded.and_then(|run| FindingContext::of(run, findings));
     let context = with_store(context.unwrap_or_default(), plan);
-    if !has_names(judgement) {
+    let is_named = has_names(judgement);
+    if !is_named {
         let evidence = recorded.and_then(|run| run.evidence.as_ref());
         add_store_errors(judgement, &context, evidence, &dir.logs());
-        judgement.causes = root_causes(judgement, Some(&context));
     }
-    context
+    let (occurrences, causes) = group_violations(judgement, &context);
+    if !is_named {
+        judgement.causes = causes;
+    }
+    (occurrences, context)
 }
 
 /// Returns the context of a run that recorded nothing.

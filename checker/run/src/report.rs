@@ -71,6 +71,7 @@ impl JudgedRun {
             folder: dir,
             info,
             judgement,
+            occurrences: None,
             summary: Some(summary),
             page,
             is_stored: true,

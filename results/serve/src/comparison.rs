@@ -1,9 +1,11 @@
-//! Compares two runs by verdicts, operation counts, performance and errors.
+//! Compares two runs by verdicts, findings, faults, operation counts, performance and errors.
+
+use std::collections::BTreeMap;
 
 use elle_rs::history::Kind;
 use keyquake_campaigns::gate::speed::percentile_ms;
 use keyquake_judge::Judgement;
-use keyquake_results::{Completion, RunInfo};
+use keyquake_results::{Completion, RunInfo, counted};
 use maud::{Markup, html};
 use serde::Serialize;
 
@@ -20,7 +22,7 @@ pub struct Fact {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub exercised: Option<u64>,
     /// For an invariant, the text that is shown instead of `value`.
-    #[serde(skip)]
+    #[serde(skip_serializing_if = "Option::is_none")]
     status: Option<&'static str>,
 }
 
@@ -65,10 +67,24 @@ pub fn facts_of(
         for one in &judgement.invariants {
             add("Verdicts", &one.id, one.verdict.to_string());
         }
+        for name in judgement
+            .causes
+            .iter()
+            .filter_map(|cause| cause.name.as_ref())
+        {
+            add("Findings", &name.to_string(), "found".to_owned());
+        }
         for (workload, stats) in &judgement.stats.workloads {
             let counts = format!("{} ok, {} fail, {} info", stats.ok, stats.fail, stats.info);
             add("Operations", workload, counts);
         }
+    }
+    let mut faults: BTreeMap<&str, u64> = BTreeMap::new();
+    for fault in recording.collected.faults() {
+        *faults.entry(&fault.title).or_default() += 1;
+    }
+    for (title, count) in faults {
+        add("Faults", title, counted(count, "time"));
     }
     for (workload, operations) in &recording.workloads {
         if let Some(speed) = speed(recording, operations) {

@@ -28,7 +28,8 @@ pub fn write(site: &Arc<Site>, dir: &Path) -> anyhow::Result<PathBuf> {
         let file = format!("{}.html", finding.id());
         write(&["findings", &file])?;
     }
-    let facts = overview.runs.par_iter().map(|run| {
+    let runs = site.runs()?;
+    let facts = runs.par_iter().map(|run| {
         let written =
             write(&["runs", run.id(), "index.html"]).and_then(|()| copy_files(site, run, dir));
         let facts = written
@@ -44,8 +45,7 @@ pub fn write(site: &Arc<Site>, dir: &Path) -> anyhow::Result<PathBuf> {
         (run.id(), facts)
     });
     let facts: Vec<(&str, Vec<Fact>)> = facts.collect();
-    let runs = pages::all_in_one(&overview, &facts)?;
-    store(dir, &["runs.html"], &runs)?;
+    store(dir, &["runs.html"], &pages::all_in_one(&runs, &facts)?)?;
     Ok(dir.join("index.html"))
 }
 

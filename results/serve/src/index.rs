@@ -1,4 +1,5 @@
-//! An in-memory index of all runs in a results directory. A run is reloaded only when its files change.
+//! An in-memory index of the runs in a results directory. A run is loaded when a page first needs it, and reloaded only
+//! when its files change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -6,13 +7,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use keyquake_campaigns::findings::store::WORK_DIR;
 use keyquake_judge::{Judgement, Verdict};
 use keyquake_results::{RunDir, RunInfo, Runs};
 use keyquake_runner::with_causes;
-use keyquake_trials::TrialRecord;
-use keyquake_trials::ledger::Ledger;
-use keyquake_trials::read::read_trial;
+use keyquake_trials::TrialNote;
 use rayon::prelude::*;
 use serde::Deserialize;
 
@@ -29,13 +27,10 @@ pub struct IndexedRun {
     pub facets: BTreeSet<(Facet, String)>,
     /// The searchable text, in lowercase.
     pub text: String,
-    /// `None` if the run has no verdict, or its trial record has not been loaded yet.
-    pub trial: Option<TrialRecord>,
+    /// The error of a trial that failed to run.
+    pub failure: Option<String>,
     /// The error that prevented part of the run from being read.
     pub problem: Option<String>,
-    /// Whether the run contains a symbolic link to a location outside the results directory. If so, none of its files
-    /// are read.
-    has_unsafe_link: bool,
 }
 
 impl IndexedRun {
@@ -54,18 +49,15 @@ impl IndexedRun {
 type Version = [Option<SystemTime>; 3];
 
 /// A cached run.
+#[derive(Clone)]
 struct Known {
     version: Version,
     run: Arc<IndexedRun>,
-    /// Whether an attempt to load the run's trial record has finished, so that it is not repeated.
-    is_complete: bool,
 }
 
 pub struct RunIndex {
     results: Arc<ResultsDir>,
     runs: BTreeMap<String, Known>,
-    /// The trial records in the ledger, including those of deleted runs.
-    recorded: BTreeMap<String, TrialRecord>,
 }
 
 /// The fields of a plan that runs are filtered by. They exist in every version of the plan format.
@@ -91,95 +83,44 @@ struct FaultFacet {
 
 impl RunIndex {
     pub fn new(results: Arc<ResultsDir>) -> RunIndex {
-        let ledger = results.path().join(WORK_DIR).join("ledger.redb");
-        let recorded = if ledger.exists() {
-            Ledger::read_unlocked(&ledger)
-        } else {
-            Ok(BTreeMap::new())
-        };
         RunIndex {
             results,
             runs: BTreeMap::new(),
-            recorded: recorded.unwrap_or_else(|error| {
-                eprintln!(
-                    "warning: {}; reading each run individually instead",
-                    with_causes(&error)
-                );
-                BTreeMap::new()
-            }),
         }
     }
 
-    /// Returns the runs, oldest first.
-    pub fn runs(&self) -> impl DoubleEndedIterator<Item = &Arc<IndexedRun>> {
-        self.runs.values().map(|known| &known.run)
+    /// Returns all runs, newest first.
+    pub fn all(&mut self) -> anyhow::Result<Vec<Arc<IndexedRun>>> {
+        let dirs = Runs::at(self.results.path()).dirs()?.into_par_iter();
+        self.runs = dirs
+            .map(|dir| (dir.id().to_owned(), self.current(dir)))
+            .collect();
+        Ok(self
+            .runs
+            .values()
+            .rev()
+            .map(|known| known.run.clone())
+            .collect())
     }
 
-    /// Returns the ledger's records of deleted runs.
-    pub fn removed(&self) -> impl Iterator<Item = &TrialRecord> {
-        let recorded = self.recorded.iter();
-        let removed = recorded.filter(|(id, _)| !self.runs.contains_key(*id));
-        removed.map(|(_, trial)| trial)
+    pub fn get(&mut self, id: &str) -> Option<Arc<IndexedRun>> {
+        // The ID comes from a URL, and must not be a path.
+        let dir = RunDir::open(&self.results.path().join(id)).filter(|dir| dir.id() == id)?;
+        let known = self.current(dir);
+        self.runs.insert(id.to_owned(), known.clone());
+        Some(known.run)
     }
 
-    /// Reloads the runs that have changed, and returns whether there were any changes. Trial records that are not in
-    /// the ledger are loaded later by [`Self::complete`].
-    pub fn refresh(&mut self) -> anyhow::Result<bool> {
-        let dirs = Runs::at(self.results.path()).dirs()?;
-        let versions = dirs.into_par_iter().map(|run| (version(&run), run));
-        let mut changed: Vec<(Version, RunDir)> = versions.collect();
-        let all: BTreeSet<String> = changed.iter().map(|(_, run)| run.id().to_owned()).collect();
-        let before = self.runs.len();
-        self.runs.retain(|id, _| all.contains(id));
-        let is_less = self.runs.len() < before;
-        changed.retain(|(version, run)| {
-            let known = self.runs.get(run.id());
-            known.is_none_or(|known| known.version != *version)
-        });
-        let read = changed.into_par_iter().map(|(version, dir)| {
-            let run = self.read(dir);
-            let is_complete = run.trial.is_some() || run.has_unsafe_link;
-            let run = Arc::new(run);
-            Known {
-                version,
-                run,
-                is_complete,
-            }
-        });
-        let read: Vec<Known> = read.collect();
-        let is_changed = is_less || !read.is_empty();
-        let read = read
-            .into_iter()
-            .map(|known| (known.run.id().to_owned(), known));
-        self.runs.extend(read);
-        Ok(is_changed)
-    }
-
-    /// Returns the number of runs whose trial record has not been loaded yet.
-    pub fn incomplete(&self) -> usize {
-        let incomplete = self.runs.values().filter(|known| !known.is_complete);
-        incomplete.count()
-    }
-
-    /// Loads the trial records that are not in the ledger, which requires reading their histories.
-    pub fn complete(&mut self) {
-        let incomplete = self.runs.par_iter_mut().map(|(_, known)| known);
-        incomplete
-            .filter(|known| !known.is_complete)
-            .for_each(|known| {
-                known.is_complete = true;
-                let trial = read_trial(&known.run.dir).map_err(|error| with_causes(&error));
-                let run = &known.run;
-                known.run = Arc::new(IndexedRun {
-                    dir: run.dir.clone(),
-                    info: run.info.clone(),
-                    facets: run.facets.clone(),
-                    text: run.text.clone(),
-                    problem: run.problem.clone().or(trial.as_ref().err().cloned()),
-                    trial: trial.ok().flatten(),
-                    ..**run
-                });
-            });
+    fn current(&self, dir: RunDir) -> Known {
+        let version = version(&dir);
+        let known = self
+            .runs
+            .get(dir.id())
+            .filter(|known| known.version == version);
+        known.cloned().unwrap_or_else(|| Known {
+            version,
+            run: Arc::new(self.read(dir)),
+        })
     }
 
     fn read(&self, dir: RunDir) -> IndexedRun {
@@ -195,9 +136,8 @@ impl RunIndex {
                 has_data: false,
                 facets: [(Facet::Verdict, NO_VERDICT.to_owned())].into(),
                 text: dir.id().to_lowercase(),
-                trial: None,
+                failure: None,
                 problem,
-                has_unsafe_link: true,
                 dir,
             };
         }
@@ -215,18 +155,14 @@ impl RunIndex {
             .map_err(&mut note)
             .unwrap_or_default();
         let facets = facets(info.as_ref(), judgement.as_ref(), &plan);
-        let known = self.recorded.get(dir.id());
-        let has_data = dir.has_data();
-        let is_enough = |known: &&TrialRecord| known.has_current_ids() || !has_data;
         IndexedRun {
             text: text(dir.id(), info.as_ref(), &facets),
             verdict: judgement.map(|judgement| judgement.verdict),
             info,
-            has_data,
+            has_data: dir.has_data(),
             facets,
-            trial: known.filter(is_enough).cloned(),
+            failure: TrialNote::read(dir.path()).failed,
             problem,
-            has_unsafe_link: false,
             dir,
         }
     }

@@ -1,6 +1,6 @@
 //! `keyquake serve`: shows the runs in a results directory as web pages, from a local server or as static files.
 //!
-//! [`index`] keeps all runs in memory, and [`overview`] aggregates them. Each page is rendered from the index, the
+//! [`index`] caches the runs, and [`overview`] has their findings. Each page is rendered from the index, the
 //! overview and the files of individual runs. [`server`] handles requests, and [`export`] writes the same pages to a
 //! directory.
 

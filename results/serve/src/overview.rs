@@ -1,50 +1,41 @@
-//! Aggregates all runs: the findings with their history across campaigns, and the values to filter by.
+//! The findings with their history across campaigns, derived from the totals in the ledger.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::sync::Arc;
 
-use keyquake_campaigns::campaign::history::{self, StoredCampaign};
+use jiff::Timestamp;
+use keyquake_campaigns::campaign::history::{self, CampaignHead, StoredCampaign};
 use keyquake_campaigns::campaign::page::tested;
+use keyquake_campaigns::findings::catch_up::ResultsLedger;
 use keyquake_campaigns::findings::known::KnownFindings;
 use keyquake_campaigns::findings::listed::{CampaignScope, ListedFinding, list};
+use keyquake_campaigns::findings::totals::{Cohort, TrialTotals};
+use keyquake_results::RunDir;
 use keyquake_runner::with_causes;
-use keyquake_trials::TrialRecord;
-
-use super::facet::{Facet, FacetCounts};
-use super::index::{IndexedRun, RunIndex};
 
 /// Data aggregated across runs, for use by the pages.
 #[derive(Default)]
 pub struct Overview {
-    /// The runs, newest first.
-    pub runs: Vec<Arc<IndexedRun>>,
-    /// The campaigns, newest first.
-    pub campaigns: Vec<CampaignTrials>,
+    pub latest: Option<StoredCampaign>,
+    /// A sentence that names the store and the builds of the latest campaign, if it has any trials.
+    pub tested: Option<String>,
+    /// Whether the campaign before the latest one had any trials.
+    pub has_previous: bool,
     /// The findings, in the order in which they are listed.
     pub findings: Vec<FindingHistory>,
-    pub facets: FacetCounts,
-    /// The number of runs whose findings have not been loaded yet.
-    pub unread: usize,
+    /// The IDs of the stored runs that have a record.
+    pub stored: BTreeSet<String>,
+    /// The other runs, which may be in progress.
+    pub unfinished: Vec<RunDir>,
     /// The error from reading the file of accepted findings.
     pub problem: Option<String>,
 }
 
-pub struct CampaignTrials {
-    pub campaign: StoredCampaign,
-    /// The number of trials, excluding those that an overloaded host may have affected. All rates count trials this way.
-    pub counted: usize,
-    /// A sentence that names the store and its builds, if the campaign has any trials.
-    pub tested: Option<String>,
-}
-
-/// A finding, with the number of trials in which it occurred, per campaign and per release.
+/// A finding, with the number of trials that showed it and the number that could have.
 pub struct FindingHistory {
     pub listed: ListedFinding,
-    /// The number of trials with this finding in each campaign, in the order of [`Overview::campaigns`].
-    pub shown: Vec<usize>,
-    /// For each release, the number of trials with this finding and the total number of trials. Trials that may have
-    /// been affected by an overloaded host are excluded.
+    /// The counts of each campaign with its start, newest first.
+    pub campaigns: Vec<(Timestamp, (usize, usize))>,
     pub releases: BTreeMap<String, (usize, usize)>,
 }
 
@@ -52,198 +43,94 @@ impl FindingHistory {
     pub fn id(&self) -> &str {
         &self.listed.finding.id
     }
+
+    /// `positions` has the index in `campaigns` of each cohort.
+    fn of(
+        listed: ListedFinding,
+        totals: &TrialTotals,
+        campaigns: &[CampaignHead],
+        positions: &[Option<usize>],
+    ) -> Self {
+        let mut shown = vec![0; totals.cohorts.len()];
+        for row in listed
+            .finding
+            .trials
+            .iter()
+            .filter_map(|id| totals.rows.get(id))
+        {
+            shown[row.cohort] += 1;
+        }
+        let mut campaigns = Vec::from_iter(campaigns.iter().map(|one| (one.began, (0, 0))));
+        let mut releases: BTreeMap<String, (usize, usize)> = BTreeMap::new();
+        let cohorts = totals.cohorts.iter().zip(shown).zip(positions);
+        for ((Cohort { key, exposure }, shown), position) in
+            cohorts.filter(|((one, _), _)| one.key.system == listed.finding.system)
+        {
+            let could_show = exposure.could_show(&listed.finding.needs).max(shown);
+            let of_release = key
+                .release
+                .clone()
+                .map(|release| releases.entry(release).or_default());
+            for counts in of_release
+                .into_iter()
+                .chain(position.map(|at| &mut campaigns[at].1))
+            {
+                *counts = (counts.0 + shown, counts.1 + could_show);
+            }
+        }
+        FindingHistory {
+            listed,
+            campaigns,
+            releases,
+        }
+    }
 }
 
 impl Overview {
-    pub fn of(index: &RunIndex, results: &Path, known: &Path) -> Overview {
-        let runs: Vec<Arc<IndexedRun>> = index.runs().rev().cloned().collect();
-        let of_runs = runs.iter().filter_map(|run| run.trial.as_ref());
-        let mut trials: Vec<&TrialRecord> = of_runs.chain(index.removed()).collect();
-        trials.sort_by(|one, other| one.id.cmp(&other.id));
+    pub fn of(ledger: &ResultsLedger, known: &Path) -> Overview {
         let (known, problem) = match KnownFindings::read(known) {
             Ok(known) => (known, None),
             Err(error) => (KnownFindings::default(), Some(with_causes(&error))),
         };
-        let campaigns = history::read(results);
-        let trials = Trials::new(&trials, &campaigns);
-        Overview {
-            findings: trials.findings(&known, campaigns.first()),
-            campaigns: campaigns
-                .into_iter()
-                .enumerate()
-                .map(|(at, campaign)| CampaignTrials {
-                    campaign,
-                    counted: trials.counted[at],
-                    tested: trials.tested[at]
-                        .as_ref()
-                        .map(|(system, builds)| tested(system, builds.iter().copied())),
-                })
-                .collect(),
-            facets: facets(&runs),
-            runs,
-            unread: index.incomplete(),
-            problem,
-        }
-    }
-
-    pub fn run(&self, id: &str) -> Option<&Arc<IndexedRun>> {
-        // The runs are sorted by ID in descending order, so the comparison is reversed.
-        let at = self.runs.binary_search_by(|run| id.cmp(run.id()));
-        at.ok().map(|at| &self.runs[at])
-    }
-}
-
-fn facets(runs: &[Arc<IndexedRun>]) -> FacetCounts {
-    let mut counts = FacetCounts::new();
-    for facet in Facet::ALL {
-        let of_facet = counts.entry(facet).or_default();
-        for value in runs.iter().flat_map(|run| run.values(facet)) {
-            match of_facet.get_mut(value) {
-                Some(count) => *count += 1,
-                None => _ = of_facet.insert(value.to_owned(), 1),
-            }
-        }
-    }
-    counts
-}
-
-/// All trials, each with the index of its campaign.
-struct Trials<'a> {
-    trials: &'a [&'a TrialRecord],
-    by_id: HashMap<&'a str, (&'a TrialRecord, Option<usize>)>,
-    /// The value of [`CampaignTrials::counted`] for each campaign.
-    counted: Vec<usize>,
-    /// The store and the builds of each campaign. Summaries of earlier versions do not record them.
-    tested: Vec<Option<(&'a str, BTreeSet<&'a String>)>>,
-}
-
-impl<'a> Trials<'a> {
-    fn new(trials: &'a [&'a TrialRecord], campaigns: &[StoredCampaign]) -> Trials<'a> {
-        let mut counted = vec![0; campaigns.len()];
-        let mut tested = vec![None; campaigns.len()];
-        let mut by_id = HashMap::new();
-        let jobs: HashMap<&str, usize> = campaigns
-            .iter()
-            .enumerate()
-            .filter_map(|(at, one)| Some((one.job.as_deref()?, at)))
-            .collect();
-        for trial in trials {
-            let part = trial.note.part.as_ref();
-            let job = part.and_then(|part| jobs.get(part.job.as_str()).copied());
-            let campaign = job.or_else(|| campaigns.iter().position(|one| one.contains(trial)));
-            if let Some(campaign) = campaign.filter(|_| trial.is_rated()) {
-                counted[campaign] += 1;
-                let (_, builds) = tested[campaign].get_or_insert((&*trial.system, BTreeSet::new()));
-                builds.extend(&trial.builds);
-            }
-            by_id.insert(trial.id.as_str(), (*trial, campaign));
-        }
-        Trials {
-            trials,
-            by_id,
-            counted,
-            tested,
-        }
-    }
-
-    fn findings(
-        &self,
-        known: &KnownFindings,
-        latest: Option<&StoredCampaign>,
-    ) -> Vec<FindingHistory> {
-        let all = self.releases(self.trials.iter().copied());
-        let [trials, previous] = [0, 1].map(|at| {
-            Vec::from_iter(
-                self.by_id
-                    .values()
-                    .filter(|(_, campaign)| *campaign == Some(at))
-                    .map(|(trial, _)| *trial),
-            )
-        });
+        let (campaigns, totals) = (history::read(&ledger.results), ledger.totals());
+        let ids = Vec::from_iter(campaigns.iter().map(CampaignHead::id));
+        let position = |one: &Cohort| {
+            ids.iter()
+                .position(|id| one.key.campaign.as_ref() == Some(id))
+        };
+        let positions = Vec::from_iter(totals.cohorts.iter().map(position));
         let scope = CampaignScope {
-            began: latest.map(|one| one.started),
-            trials: &trials,
-            previous: &previous,
-            comparisons: latest
+            began: campaigns.first().map(|one| one.began),
+            trials: totals.campaign(ids.first()),
+            previous: totals.campaign(ids.get(1)),
+            comparisons: campaigns
+                .first()
                 .map(|one| one.comparisons.clone())
                 .unwrap_or_default(),
         };
-        let found = list(self.trials, known, &scope);
-        let history = |listed: ListedFinding| {
-            let finding = listed.finding;
-            let of_it: Vec<_> = finding
-                .trials
+        let latest = totals
+            .cohorts
+            .iter()
+            .filter(|one| one.exposure.rated > 0 && position(one) == Some(0));
+        let findings = list(ledger.findings(&known, &|_| true), &known, &scope).into_iter();
+        let stored = totals.rows.iter().filter(|(_, row)| row.usage.is_some());
+        Overview {
+            latest: campaigns.first().and_then(CampaignHead::load),
+            tested: latest
+                .clone()
+                .next()
+                .map(|one| tested(&one.key.system, latest.flat_map(|one| &one.key.builds))),
+            has_previous: scope.previous.rated() > 0,
+            findings: findings
+                .map(|one| FindingHistory::of(one, totals, &campaigns, &positions))
+                .collect(),
+            stored: stored.map(|(id, _)| id.clone()).collect(),
+            unfinished: ledger
+                .others
                 .iter()
-                .filter_map(|id| self.by_id.get(id.as_str()))
-                .collect();
-            let mut shown = vec![0; self.counted.len()];
-            for campaign in of_it.iter().filter_map(|(_, campaign)| *campaign) {
-                shown[campaign] += 1;
-            }
-            let releases = self.releases(of_it.iter().map(|(trial, _)| *trial));
-            let of_all = |release: String, count| {
-                let all = all.get(&release).copied().unwrap_or(count);
-                (release, (count, all))
-            };
-            let releases = releases.into_iter();
-            FindingHistory {
-                releases: releases
-                    .map(|(release, count)| of_all(release, count))
-                    .collect(),
-                listed: ListedFinding {
-                    finding: finding.with_common(self.trials.iter().copied()),
-                    ..listed
-                },
-                shown,
-            }
-        };
-        found.into_iter().map(history).collect()
-    }
-
-    /// Counts the trials by the release of their cluster, skipping those that may have been affected by an overloaded
-    /// host.
-    fn releases<'t>(
-        &self,
-        trials: impl Iterator<Item = &'t TrialRecord>,
-    ) -> BTreeMap<String, usize> {
-        let mut counts = BTreeMap::new();
-        for trial in trials.filter(|trial| trial.is_rated()) {
-            if let Some(release) = trial.features.release() {
-                *counts.entry(release.to_owned()).or_default() += 1;
-            }
+                .filter_map(|path| RunDir::open(path))
+                .collect(),
+            problem,
         }
-        counts
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use keyquake_judge::Verdict;
-
-    use super::*;
-
-    #[test]
-    fn a_campaign_names_its_build_and_counts_trials_like_a_release() {
-        let dir = tempfile::tempdir().unwrap();
-        std::fs::create_dir(dir.path().join("campaigns")).unwrap();
-        std::fs::write(dir.path().join("campaigns/19700101T000000Z.md"), "valid").unwrap();
-        let records = [Verdict::Violated, Verdict::Inconclusive].map(|verdict| TrialRecord {
-            system: "etcd".to_owned(),
-            builds: vec!["3.6 sha256:0123456789abcdef".to_owned()],
-            verdict: Some(verdict),
-            features: ["release 3.6"].into_iter().collect(),
-            ..TrialRecord::default()
-        });
-        let all = records.each_ref();
-        let trials = Trials::new(&all, &history::read(dir.path()));
-        assert_eq!(
-            (trials.counted[0], trials.releases(records.iter())["3.6"]),
-            (2, 2)
-        );
-        let (system, builds) = trials.tested[0].clone().unwrap();
-        assert_eq!(
-            tested(system, builds),
-            "Store: etcd, build sha256:0123456789ab (3.6)"
-        );
     }
 }

@@ -39,7 +39,8 @@ const compare = () => {
       ['', 'First', 'Second'].forEach((text) => add(head, 'th', text));
       const body = add(table, 'tbody');
       for (const name of new Set(all.flat().filter((fact) => fact.group === group).map((fact) => fact.name))) {
-        const values = all.map((of) => of.find((fact) => fact.group === group && fact.name === name)?.value ?? '–');
+        const same = all.map((of) => of.find((fact) => fact.group === group && fact.name === name));
+        const values = same.map((fact) => fact?.status ?? fact?.value ?? '–');
         const row = add(body, 'tr');
         row.className = values[0] === values[1] ? '' : 'differs';
         add(row, 'th', name);

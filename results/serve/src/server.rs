@@ -145,8 +145,11 @@ fn respond(site: &Arc<Site>, uri: &Uri) -> anyhow::Result<Response> {
         ));
     };
     let address: Vec<&str> = address.iter().map(AsRef::as_ref).collect();
-    let Some((overview, is_old)) = site.overview() else {
-        return Ok(page_response(StatusCode::OK, &pages::reading()));
+    let (overview, is_old) = match (site.overview(), address.as_slice()) {
+        (Some(overview), _) => overview,
+        // These pages are useful without the findings.
+        (None, ["runs.html" | "compare.html"] | ["runs", ..]) => Default::default(),
+        (None, _) => return Ok(page_response(StatusCode::OK, &pages::reading())),
     };
     let query = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
     let query: Vec<(String, String)> = query.into_owned().collect();

@@ -1,11 +1,11 @@
-//! The state that pages are rendered from. A request triggers a refresh of the index, but waits only briefly for it.
+//! The state that pages are rendered from. A request triggers a refresh of the overview, but waits only briefly for it.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
-use keyquake_campaigns::campaign::page::SUMMARIES;
+use keyquake_campaigns::findings::catch_up::{LedgerAccess, ResultsLedger, SUMMARIES};
 use keyquake_judge::Judgement;
 use keyquake_runner::with_causes;
 
@@ -14,11 +14,11 @@ use super::index::{IndexedRun, RunIndex, changed};
 use super::overview::Overview;
 use super::recording::Recording;
 
-/// The minimum time between two refreshes of the index.
+/// The minimum time between two refreshes of the overview.
 const FRESH: Duration = Duration::from_secs(1);
-/// The index age at which pages start to show a stale-data notice.
+/// The age at which pages start to show a stale-data notice.
 const OLD: Duration = Duration::from_secs(10);
-/// How long a request waits for a refresh before it uses the previous index.
+/// How long a request waits for a refresh before it uses the previous overview.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(80);
 /// The number of runs whose histories are cached in memory.
 const RECORDINGS: usize = 4;
@@ -28,6 +28,7 @@ pub struct Site {
     /// The file of accepted findings.
     known: PathBuf,
     index: Mutex<RunIndex>,
+    ledger: Mutex<ResultsLedger>,
     state: Mutex<IndexState>,
     changed: Condvar,
     recordings: Mutex<Vec<KeptRecording>>,
@@ -60,6 +61,7 @@ impl Site {
         Ok(Site {
             known: known.to_owned(),
             index: Mutex::new(RunIndex::new(results.clone())),
+            ledger: Mutex::new(ResultsLedger::load(results.path())),
             state: Mutex::new(IndexState {
                 overview: Arc::default(),
                 is_reading: false,
@@ -91,8 +93,7 @@ impl Site {
         Some((state.overview.clone(), read_at.elapsed() > OLD))
     }
 
-    /// Refreshes the index. The list of runs becomes visible to requests first, and the findings, which are slower to
-    /// load, are added afterward.
+    /// Refreshes the overview.
     pub fn read(&self) {
         // This guard resets `is_reading` even after an error or a panic, so that the next request can retry.
         struct Reading<'a>(&'a Site);
@@ -103,11 +104,13 @@ impl Site {
             }
         }
         let _reading = Reading(self);
-        let mut index = lock(&self.index);
-        let is_changed = match index.refresh() {
-            Ok(is_changed) => is_changed,
-            Err(error) => return eprintln!("warning: {}", with_causes(&error)),
-        };
+        let mut ledger = lock(&self.ledger);
+        let others = ledger.others.clone();
+        let is_changed =
+            match ledger.catch_up(LedgerAccess::Read(&|run| self.results.check(run).is_ok())) {
+                Ok(is_changed) => is_changed || others != ledger.others,
+                Err(error) => return eprintln!("warning: {}", with_causes(&error)),
+            };
         let other_mtimes =
             [self.results.path().join(SUMMARIES), self.known.clone()].map(|path| changed(&path));
         let mut state = lock(&self.state);
@@ -117,18 +120,19 @@ impl Site {
         }
         state.other_mtimes = other_mtimes;
         drop(state);
-        if index.incomplete() > 0 {
-            self.show(&index);
-            index.complete();
-        }
-        self.show(&index);
-    }
-
-    fn show(&self, index: &RunIndex) {
-        let overview = Arc::new(Overview::of(index, self.results.path(), &self.known));
+        let overview = Arc::new(Overview::of(&ledger, &self.known));
         let mut state = lock(&self.state);
         state.overview = overview;
         state.read_at = Some(Instant::now());
+    }
+
+    /// Returns all runs, newest first.
+    pub fn runs(&self) -> anyhow::Result<Vec<Arc<IndexedRun>>> {
+        lock(&self.index).all()
+    }
+
+    pub fn run(&self, id: &str) -> Option<Arc<IndexedRun>> {
+        lock(&self.index).get(id)
     }
 
     /// Loads the verdict and the histories of a run.

@@ -20,8 +20,10 @@ pub const VERDICT_FORMAT: u32 = 1;
 /// The subdirectories that use most of the disk space. Together with `history.kqh` and its file of event details, they
 /// make up the run's *data*, which can be deleted to free space. All other files, such as the verdict and the report,
 /// are kept.
-pub const DATA: [&str; 6] = [
+pub const DATA: [&str; 8] = [
     "nodes",
+    "saved",
+    "kms",
     SCRATCH,
     "evidence",
     "logs",
@@ -99,7 +101,7 @@ impl RunDir {
     }
 
     /// Opens the directory at `path`, or returns `None` if it is not a run directory.
-    pub(super) fn open(path: &Path) -> Option<Self> {
+    pub fn open(path: &Path) -> Option<Self> {
         let id = path.file_name()?.to_str()?.to_owned();
         let is_run = path.join("run.json").is_file() || path.join("history.kqh").is_file();
         is_run.then(|| RunDir {
@@ -137,6 +139,11 @@ impl RunDir {
 
     pub fn verdict_json(&self) -> PathBuf {
         self.path.join("verdict.json")
+    }
+
+    /// Returns the path of the trial's record, which is derived from the verdict and the data.
+    pub fn record_json(&self) -> PathBuf {
+        self.path.join("record.json")
     }
 
     pub fn junit_xml(&self) -> PathBuf {
@@ -184,23 +191,34 @@ impl RunDir {
     /// kept.
     pub fn remove_data(&self) -> Result<(), StoreError> {
         // Remove the history last, so that `has_data` stays true if the removal is interrupted.
-        for path in DATA.map(|name| self.path.join(name)) {
-            match fs::remove_dir_all(&path) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                    return Err(StoreError::io("remove", &path)(error));
-                }
-                _ => {}
-            }
-        }
-        for path in [facts_path(&self.history()), self.history()] {
-            match fs::remove_file(&path) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                    return Err(StoreError::io("remove", &path)(error));
-                }
-                _ => {}
-            }
-        }
-        Ok(())
+        let dirs = DATA.map(|name| self.path.join(name)).into_iter();
+        dirs.chain([facts_path(&self.history()), self.history()])
+            .try_for_each(|path| remove(&path))
+    }
+
+    pub fn has_disks(&self) -> bool {
+        self.nodes().is_dir()
+    }
+
+    /// Removes the nodes' files and their copies. The histories and logs are kept.
+    pub fn remove_disks(&self) -> Result<(), StoreError> {
+        let copies = fs::read_dir(self.evidence())
+            .into_iter()
+            .flatten()
+            .flatten();
+        // The directory of each collection starts with its number.
+        let copies = copies.filter(|entry| {
+            entry
+                .file_name()
+                .as_encoded_bytes()
+                .first()
+                .is_some_and(u8::is_ascii_digit)
+        });
+        let own = [SCRATCH, "saved", "nodes"].map(|name| self.path.join(name));
+        copies
+            .map(|entry| entry.path())
+            .chain(own)
+            .try_for_each(|path| remove(&path))
     }
 
     fn evidence_json(&self) -> PathBuf {
@@ -302,7 +320,8 @@ impl RunDir {
             format: VERDICT_FORMAT,
             judgement,
         };
-        write_json(&self.verdict_json(), &file)
+        write_json(&self.verdict_json(), &file)?;
+        remove(&self.record_json())
     }
 
     pub fn read_verdict(&self) -> Result<Judgement, StoreError> {
@@ -377,6 +396,21 @@ impl RunDir {
             },
             _ => StoreError::io("read", path)(error),
         })
+    }
+}
+
+/// Removes a file or a directory, if it exists.
+fn remove(path: &Path) -> Result<(), StoreError> {
+    let removed = if path.is_dir() {
+        fs::remove_dir_all(path)
+    } else {
+        fs::remove_file(path)
+    };
+    match removed {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            Err(StoreError::io("remove", path)(error))
+        }
+        _ => Ok(()),
     }
 }
 

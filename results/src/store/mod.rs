@@ -1,4 +1,4 @@
-//! Stores each run in its own directory under a common root. There is no index that could become stale.
+//! Stores each run in its own directory under a common root.
 
 mod certificates;
 mod command;
@@ -23,7 +23,7 @@ pub use dir::{DATA, ListedRun, RunDir, SCRATCH, VERDICT_FORMAT};
 pub use disk_steps::{DISK_STEPS_FORMAT, DiskSteps, RecordedStep};
 pub use error::StoreError;
 pub use files::{cache_digest, digest, digest_file, write_atomically};
-pub use usage::RunInUse;
+pub use usage::{RunInUse, disk_bytes, size};
 
 /// The runs stored under one root directory, by default `results/runs`.
 #[derive(Clone, Debug)]

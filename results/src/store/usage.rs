@@ -1,9 +1,10 @@
 //! Measures the disk usage of runs, and deletes them.
 
+use std::collections::HashSet;
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
-use std::path::PathBuf;
+use std::path::Path;
 
 use elle_rs::history::file::MAGIC;
 
@@ -14,22 +15,43 @@ pub struct RunInUse {
     _dir: Option<File>,
 }
 
-impl RunDir {
-    /// Returns the disk usage of the run in bytes, skipping unreadable files.
-    pub fn disk_bytes(&self) -> u64 {
-        let mut bytes = 0;
-        let mut dirs: Vec<PathBuf> = vec![self.path().to_owned()];
-        while let Some(dir) = dirs.pop() {
-            for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
-                match entry.metadata() {
-                    Ok(data) if data.is_dir() => dirs.push(entry.path()),
-                    // Count blocks, because a sparse file uses less space than its length.
-                    Ok(data) => bytes += data.blocks() * 512,
-                    Err(_) => {}
-                }
-            }
+/// Returns the disk usage of a file or directory as `du` does: hard links count once, and holes don't count. Unreadable
+/// files are skipped.
+pub fn disk_bytes(path: &Path) -> u64 {
+    let (mut bytes, mut linked, mut paths) = (0, HashSet::new(), vec![path.to_owned()]);
+    while let Some(path) = paths.pop() {
+        let Ok(data) = path.symlink_metadata() else {
+            continue;
+        };
+        if data.is_dir() {
+            paths.extend(
+                fs::read_dir(path)
+                    .into_iter()
+                    .flatten()
+                    .flatten()
+                    .map(|entry| entry.path()),
+            );
         }
-        bytes
+        if data.nlink() == 1 || linked.insert((data.dev(), data.ino())) {
+            bytes += data.blocks() * 512;
+        }
+    }
+    bytes
+}
+
+/// Formats a size: `850 kB`, `12 MB`, `1.3 GB`.
+pub fn size(bytes: u64) -> String {
+    let bytes = bytes as f64;
+    match bytes {
+        _ if bytes < 999.5e3 => format!("{:.0} kB", bytes / 1e3),
+        _ if bytes < 999.5e6 => format!("{:.0} MB", bytes / 1e6),
+        _ => format!("{:.1} GB", bytes / 1e9),
+    }
+}
+
+impl RunDir {
+    pub fn disk_bytes(&self) -> u64 {
+        disk_bytes(self.path())
     }
 
     /// Marks the run as in progress, if the file system supports locks.

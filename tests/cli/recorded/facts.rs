@@ -2,6 +2,9 @@
 //!
 //! Fields are selected by name, so neither a reworded message nor a new field changes the result.
 
+use std::collections::BTreeSet;
+
+use keyquake_findings::FindingOccurrence;
 use serde_json::Value;
 
 use super::json::{items, string};
@@ -85,7 +88,17 @@ pub fn of_findings(findings: &Value) -> String {
     let mut out = String::new();
     for finding in items(findings) {
         out += &format!("{} {}\n", string(&finding["id"]), finding["signature"]);
-        for name in ["former", "symptoms", "trials", "shortest", "builds"] {
+        let occurrence: FindingOccurrence =
+            serde_json::from_value(finding["sighting"].clone()).expect("an occurrence");
+        let former = BTreeSet::from_iter(
+            occurrence
+                .with_consequences()
+                .flat_map(|one| one.names().skip(1)),
+        );
+        if !former.is_empty() {
+            out += &format!("  former={}\n", serde_json::json!(former));
+        }
+        for name in ["symptoms", "trials", "shortest", "builds"] {
             if !finding[name].is_null() {
                 out += &format!("  {name}={}\n", finding[name]);
             }

@@ -72,6 +72,7 @@ impl FakeRunner {
             judgement: dir.read_verdict()?,
             folder: dir,
             info,
+            occurrences: None,
             summary: None,
             page: Some(page),
             is_stored: true,

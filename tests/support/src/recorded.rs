@@ -63,6 +63,13 @@ pub fn unpack(name: &str, results_dir: &Path) -> PathBuf {
     results_dir.join(run.expect("the archive is not empty"))
 }
 
+/// Unpacks the results directory and the other files that a release stored.
+pub fn unpack_release(commit: &str, dir: &Path) {
+    open(&format!("releases/{commit}"))
+        .unpack(dir)
+        .expect("the archive is unpacked");
+}
+
 /// Returns the ID of the run in a run directory.
 pub fn run_id(run: &Path) -> String {
     let name = run.file_name().expect("a run directory has a name");

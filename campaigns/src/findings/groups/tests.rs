@@ -1,11 +1,14 @@
 //! Tests of the rules that group findings.
 
-use keyquake_findings::{ErrorSubject, KeyFailure, OccurrenceScope};
+use std::collections::BTreeMap;
+
+use keyquake_findings::{ErrorSubject, FindingOccurrence, KeyFailure, OccurrenceScope};
 use keyquake_record::ReaderRole;
+use keyquake_trials::TrialRecord;
 use keyquake_workloads::Protocol;
 
 use super::*;
-use crate::findings::tracked::findings;
+use crate::findings::aggregate::tests::findings;
 use crate::findings::tracked::tests::{signature, trial};
 
 /// Builds an occurrence from `NAME INVARIANT ANOMALY NODE`.
@@ -19,23 +22,21 @@ fn found(text: &str, edit: impl Fn(&mut OccurrenceScope)) -> FindingOccurrence {
     FindingOccurrence {
         signature: signature(words[0]),
         invariant: words[1].to_owned(),
-        scope: Some(scope),
+        scope,
         ..trial("", &[words[2]]).occurrences.remove(0)
     }
 }
 
 /// Returns the names of the members of each group.
 fn grouped(trials: &[&[&FindingOccurrence]]) -> Vec<String> {
-    let trials = Vec::from_iter(trials.iter().enumerate().map(|(id, all)| {
-        trial(&id.to_string(), &[]).with_occurrences(all.iter().copied().cloned().collect())
+    let trials = Vec::from_iter(trials.iter().enumerate().map(|(id, all)| TrialRecord {
+        occurrences: all.iter().copied().cloned().collect(),
+        ..trial(&id.to_string(), &[])
     }));
     let mut all = findings(trials.iter());
     all.sort_by_key(|one| one.signature.clone());
     let mut members: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for (one, group) in all
-        .iter()
-        .zip(groups(&Vec::from_iter(&all), &Vec::from_iter(&trials)))
-    {
+    for (one, group) in all.iter().zip(groups(&Vec::from_iter(&all))) {
         if let Some(group) = group {
             members
                 .entry(group.cause)
@@ -74,9 +75,9 @@ fn a_crash_joins_the_violation_whose_log_entry_it_reports() {
     });
     let mut crash = found("crash ROL-RESTART exit n1", |_| ());
     crash.violations[0].is_fatal = true;
-    crash.scope.as_mut().unwrap().error_subjects = [ErrorSubject::LogIndex(4499)].into();
+    crash.scope.error_subjects = [ErrorSubject::LogIndex(4499)].into();
     assert_eq!(grouped(&[&[&entry, &crash]]), ["crash entry"]);
-    crash.scope.as_mut().unwrap().error_subjects = [ErrorSubject::LogIndex(44990)].into();
+    crash.scope.error_subjects = [ErrorSubject::LogIndex(44990)].into();
     assert!(grouped(&[&[&entry, &crash]]).is_empty());
 }
 

@@ -1,9 +1,13 @@
 //! Tests of which occurrences an entry accepts.
 
+use std::collections::BTreeMap;
 use std::fs;
 
-use super::super::tracked::findings;
-use super::super::tracked::tests::{signature, trial};
+use keyquake_trials::TrialRecord;
+use serde_json::json;
+
+use super::super::aggregate::tests::findings;
+use super::super::tracked::tests::{earlier, signature, trial};
 use super::*;
 
 #[test]
@@ -69,8 +73,7 @@ fn former_id_accepts_everything_that_it_covered() {
     .unwrap();
     let with = |name: &str, former: &[&str]| {
         let mut trial = trial("1", &[name]);
-        let former = former.iter().map(|name| signature(name));
-        trial.occurrences[0].former = Some(former.collect());
+        trial.occurrences[0].earlier = earlier(json!({"former": former}));
         trial
     };
     let none = [] as [String; 0];
@@ -206,7 +209,7 @@ fn rereads_the_file_and_ignores_invalid_content() {
 #[test]
 fn an_earlier_entry_accepts_an_outage_under_any_of_its_released_names() {
     let mut outage = trial("1", &["unavailable"]);
-    outage.occurrences[0].renamed = vec![signature("unavailable"), signature("no writes")];
+    outage.occurrences[0].earlier = earlier(json!({"renamed": ["unavailable", "no writes"]}));
     let mut known = accepting(&[trial("0", &["no writes"])]);
     assert_eq!(open(&known, &outage).len(), 1);
     known.findings[0].id_version = 0;
@@ -220,7 +223,7 @@ fn an_earlier_entry_accepts_an_outage_under_any_of_its_released_names() {
 fn only_an_earlier_catch_all_accepts_specific_findings() {
     let mut both = trial("1", &["no key", "no log"]);
     for one in &mut both.occurrences {
-        one.catch_alls = [signature("halts")].into();
+        one.earlier = earlier(json!({"catch_alls": ["halts"]}));
     }
     assert_eq!(
         open(&accepting(&[trial("0", &["no key"])]), &both),
@@ -237,7 +240,7 @@ fn only_an_earlier_catch_all_accepts_specific_findings() {
 #[test]
 fn only_an_earlier_entry_accepts_the_findings_that_were_split_off() {
     let mut both = trial("1", &["lost", "lost over grpc"]);
-    both.occurrences[1].renamed = vec![signature("lost")];
+    both.occurrences[1].earlier = earlier(json!({"renamed": ["lost"]}));
     let mut known = accepting(&[trial("0", &["lost"])]);
     assert_eq!(open(&known, &both), ["lost over grpc in 1"]);
     known.findings[0].id_version = 0;

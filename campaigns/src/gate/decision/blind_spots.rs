@@ -55,7 +55,7 @@ pub fn collect(
                     &plan.name,
                     ENTIRE_PLAN,
                     owner,
-                    (bug.signature.id(), bug.title()),
+                    (bug.signature.id(), bug.title.clone()),
                 ));
             } else if plan.conclusive() > 0 {
                 all.extend(unreached(plan));
@@ -120,7 +120,7 @@ fn always_violated(
                     &plan.name,
                     &what,
                     owner,
-                    (found.signature.id(), found.title()),
+                    (found.signature.id(), found.title.clone()),
                 )
             });
         }

@@ -163,7 +163,7 @@ fn a_plan_keeps_at_least_one_workload() {
 #[test]
 fn a_workload_is_removed_only_for_a_repeated_finding() {
     let stale = FindingOccurrence {
-        severity: Some(keyquake_findings::Severity::Consistency),
+        severity: keyquake_findings::Severity::Consistency,
         ..found("stale-read", Some(LISTS))
     };
     for (trials, steps) in [(1, 0), (2, 1)] {

@@ -10,7 +10,12 @@ use keyquake_record::{Facts, RecordedRun, Timeline};
 use keyquake_workloads::{Protocol, Workload, WorkloadOptions};
 
 use super::*;
+use crate::occurrence::FindingOccurrence;
 use crate::violation::Circumstance;
+
+fn defects(judgement: &Judgement, context: Option<&FindingContext>) -> Vec<FindingOccurrence> {
+    crate::group_violations(judgement, context.unwrap_or(&FindingContext::default())).0
+}
 
 /// Returns a finding on a node. `time` is in seconds.
 fn violation(anomaly: &str, node: Option<&str>, time: Option<u64>) -> Violation {
@@ -141,7 +146,7 @@ fn with_workloads(workloads: &[(&str, Protocol)]) -> FindingContext {
 fn titles(found: &[(&str, Violation)], context: &FindingContext) -> Vec<String> {
     defects(&judgement(found), Some(context))
         .iter()
-        .map(FindingOccurrence::title)
+        .map(|one| one.title.clone())
         .collect()
 }
 
@@ -298,7 +303,7 @@ fn two_panics_with_one_message_differ_by_their_frame() {
     };
     assert_ne!(panic("kv.Get").signature, panic("kv.Scan").signature);
     assert_eq!(
-        panic("kv.Get").title(),
+        panic("kv.Get").title,
         "Node fails in kv.Get: panic: nil pointer dereference"
     );
 }
@@ -310,7 +315,7 @@ fn title_quotes_the_message_of_a_json_log_line() {
         ..violation("exit", Some("n1"), Some(3))
     };
     let found = occurrences(&[("ROL-RESTART", violation)]).remove(0);
-    assert_eq!(found.title(), "Node fails: txn failed: canceled");
+    assert_eq!(found.title, "Node fails: txn failed: canceled");
 }
 
 #[test]
@@ -325,9 +330,9 @@ fn failed_restart_is_named_after_its_error_and_keeps_its_released_id() {
     let (released, current) = (with(None), with(Some("log is corrupt")));
     assert_ne!(current.signature, with(Some("key is missing")).signature);
     assert!(current.has_id("F-xfmg") && released.has_id("F-xfmg"));
-    assert_eq!(current.former, released.former);
-    assert_eq!(current.title(), "Node fails: log is corrupt");
-    assert_eq!(released.title(), "Node does not recover after a fault");
+    assert_eq!(current.earlier.former, released.earlier.former);
+    assert_eq!(current.title, "Node fails: log is corrupt");
+    assert_eq!(released.title, "Node does not recover after a fault");
 }
 
 #[test]
@@ -367,7 +372,7 @@ fn lost_writes_are_not_a_consequence_of_duplicate_writes() {
     ]);
     let titles: Vec<_> = found
         .iter()
-        .map(|one| (one.title(), one.severity()))
+        .map(|one| (one.title.clone(), one.severity))
         .collect();
     assert_eq!(
         titles,
@@ -408,7 +413,7 @@ fn the_title_of_an_exit_quotes_the_error() {
         ..violation("exit", Some("n2"), Some(7))
     };
     assert_eq!(
-        occurrences(&[("ROL-RESTART", exit)])[0].title(),
+        occurrences(&[("ROL-RESTART", exit)])[0].title,
         "Node fails: panic: open <path>: no such file"
     );
 }

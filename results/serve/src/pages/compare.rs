@@ -4,17 +4,16 @@ use maud::html;
 
 use super::super::comparison::{facts, table};
 use super::super::layout::Page;
-use super::super::overview::Overview;
 use super::super::site::Site;
 use super::{Query, error_page, run_link};
 
-pub fn page(site: &Site, overview: &Overview, query: &Query) -> anyhow::Result<Page> {
+pub fn page(site: &Site, query: &Query) -> anyhow::Result<Page> {
     let ids: Vec<&str> = query
         .iter()
         .filter(|(key, _)| key == "run")
         .map(|(_, id)| id.as_str())
         .collect();
-    let runs: Vec<_> = ids.iter().filter_map(|id| overview.run(id)).collect();
+    let runs: Vec<_> = ids.iter().filter_map(|id| site.run(id)).collect();
     let [one, other] = runs.as_slice() else {
         let why = "Select exactly two runs on the All runs page. If you did, one of them may have been deleted.";
         return Ok(error_page("Select two runs to compare", why, 0));

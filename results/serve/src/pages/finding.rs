@@ -29,9 +29,9 @@ pub fn page(site: &Site, overview: &Overview, id: &str) -> anyhow::Result<Option
     all.sort_by_key(|one| !one.listed.is_open());
     let mut body = notes(overview);
     for one in all {
-        let shortest = overview
+        let shortest = site
             .run(&one.listed.finding.shortest)
-            .map(|run| site.open_run(run))
+            .map(|run| site.open_run(&run))
             .transpose()?;
         body = html! { (body) (finding(overview, one, shortest.as_ref())) };
     }
@@ -60,7 +60,7 @@ fn finding(overview: &Overview, one: &FindingHistory, shortest: Option<&OpenRun>
                 @if !status.is_empty() { p { strong { "Status: " } (status) } }
             }
             dl.figures {
-                div { dt { "Affected trials" } dd { (finding.trials.len()) small { (format!("{:.1} %", finding.rate * 100.0)) " of all trials" } } }
+                div { dt { "Affected trials" } dd { (finding.trials.len()) small { (format!("{:.1} %", finding.rate * 100.0)) " of those that could show it" } } }
                 div { dt { "First seen" } dd { small { (minute(finding.first)) } } }
                 div { dt { "Last seen" } dd { small { (minute(finding.last)) } } }
             }
@@ -69,12 +69,11 @@ fn finding(overview: &Overview, one: &FindingHistory, shortest: Option<&OpenRun>
             @if let Some((open, details)) = shortest.zip(details.as_ref()) { (evidence(one, open, &details.background)) }
             @else if let Some(excerpt) = &occurrence.said { h2 { "Log" } pre { (excerpt) } }
             (group(overview, one))
-            (history(overview, one))
+            (history(one))
             @if !finding.symptoms.is_empty() {
                 h2 { "Consequences" }
                 ul { @for symptom in finding.consequences() { li { (symptom) } } }
             }
-            @if let Some(ids) = finding.earlier_ids() { p.soft { "In earlier versions of keyquake: " (ids) "." } }
             h2 { "Commands" }
             p { "Measure how often this finding reproduces, and search for a smaller plan that reproduces it:" }
             (command(&format!("keyquake replay {}", finding.id)))
@@ -94,7 +93,7 @@ fn finding(overview: &Overview, one: &FindingHistory, shortest: Option<&OpenRun>
                 pre.command.long tabindex="0" { (bug_report::markdown(finding, &open.run.dir)) }
             }
             h2 { "Trials" }
-            ul { @for id in finding.trials.iter().rev().take(TRIALS) { li { (run_link(id, DEPTH)) } } }
+            ul { @for id in finding.trials.iter().rev().take(TRIALS) { li { @if overview.stored.contains(id) { (run_link(id, DEPTH)) } @else { (id) " (not stored here)" } } } }
             @if let Some(more @ 1..) = finding.trials.len().checked_sub(TRIALS) {
                 p.soft { "Earlier trials not shown: " (more) "." }
             }
@@ -140,21 +139,17 @@ fn evidence(one: &FindingHistory, open: &OpenRun, background: &[String]) -> Mark
 }
 
 /// Renders how often the finding occurred in each campaign and on each release.
-fn history(overview: &Overview, one: &FindingHistory) -> Markup {
-    let campaigns = overview
+fn history(one: &FindingHistory) -> Markup {
+    let campaigns = one
         .campaigns
         .iter()
-        .zip(&one.shown)
-        .map(|(campaign, shown)| {
-            let name = minute(campaign.campaign.started);
-            (name, *shown, campaign.counted)
-        });
+        .map(|(began, counts)| (minute(*began), *counts));
     let releases = one
         .releases
         .iter()
-        .map(|(release, (shown, all))| (release.clone(), *shown, *all));
+        .map(|(release, counts)| (release.clone(), *counts));
     html! {
-        @if !one.shown.is_empty() {
+        @if !one.campaigns.is_empty() {
             h2 { "Campaigns" }
             (rates("Campaign", campaigns))
         }
@@ -167,16 +162,18 @@ fn history(overview: &Overview, one: &FindingHistory) -> Markup {
     }
 }
 
-fn rates(what: &str, rows: impl Iterator<Item = (String, usize, usize)>) -> Markup {
+fn rates(what: &str, rows: impl Iterator<Item = (String, (usize, usize))>) -> Markup {
     html! {
         table {
             thead { tr { th scope="col" { (what) } th scope="col" { "Affected trials" } th scope="col" { "Rate" } } }
             tbody {
-                @for (name, shown, all) in rows {
+                @for (name, (shown, all)) in rows {
                     tr {
                         th scope="row" { (name) }
-                        td.nowrap { (shown) " of " (all) }
-                        td { progress max=(all.max(1)) value=(shown) aria-label={ (shown) " of " (all) } {} }
+                        @if all == 0 { td.nowrap { "not tested" } td {} } @else {
+                            td.nowrap { (shown) " of " (all) }
+                            td { progress max=(all) value=(shown) aria-label={ (shown) " of " (all) } {} }
+                        }
                     }
                 }
             }

@@ -11,24 +11,18 @@ use super::super::site::Site;
 use super::{finding_url, notes, run_url};
 
 pub fn page(site: &Site, overview: &Overview) -> Page {
-    let without_verdict = overview
-        .runs
-        .iter()
-        .filter(|run| run.verdict.is_none() && run.trial.is_none());
-    let active = active_runs(&active::read(
-        &site.results,
-        without_verdict.map(|run| &run.dir),
-    ));
+    let active = active_runs(&active::read(&site.results, overview.unfinished.iter()));
     let page = CampaignPage {
         findings: overview.findings.iter().map(|one| &one.listed).collect(),
-        trials: [0, 1].map(|at| overview.campaigns.get(at).map_or(0, |one| one.counted)),
+        has_campaign: overview.latest.is_some(),
+        has_previous: overview.has_previous,
         finding_url: &|one| Some(finding_url(&one.finding.id, 0)),
-        run_url: &|id| overview.run(id).map(|_| run_url(id, 0)),
+        run_url: &|id| overview.stored.contains(id).then(|| run_url(id, 0)),
     };
-    let Some(latest) = overview.campaigns.first() else {
+    let Some(latest) = &overview.latest else {
         let body = html! {
             h1 { "No campaigns yet" }
-            p { "Showing the findings of " (keyquake_results::counted(overview.runs.len() as u64, "run")) ". "
+            p { "Showing the findings of " (keyquake_results::counted(overview.stored.len() + overview.unfinished.len(), "run")) ". "
                 "Use " code { "keyquake campaign" } " to run many trials." }
             (notes(overview))
             @if page.findings.is_empty() { h2 { "Findings" } p { "No run has any findings." } }
@@ -37,12 +31,8 @@ pub fn page(site: &Site, overview: &Overview) -> Page {
         };
         return Page::new("Findings", 0, body);
     };
-    let body = page.body(&latest.campaign, latest.tested.as_deref(), &active);
-    Page::new(
-        latest.campaign.title(),
-        0,
-        html! { (notes(overview)) (body) },
-    )
+    let body = page.body(latest, overview.tested.as_deref(), &active);
+    Page::new(latest.title(), 0, html! { (notes(overview)) (body) })
 }
 
 fn active_runs(runs: &[ActiveRun]) -> Markup {

@@ -30,15 +30,15 @@ pub fn page(
 ) -> anyhow::Result<Option<Page>> {
     Ok(match address {
         [] | ["" | "index.html"] => Some(latest::page(site, overview)),
-        ["runs.html"] => Some(runs::page(overview, query)),
-        ["compare.html"] => Some(compare::page(site, overview, query)?),
+        ["runs.html"] => Some(runs::page(&site.runs()?, query)),
+        ["compare.html"] => Some(compare::page(site, query)?),
         ["findings", file] => match file.strip_suffix(".html") {
             Some(id) => finding::page(site, overview, id)?,
             None => None,
         },
         ["runs", id, "" | "index.html"] => {
-            let run = overview.run(id);
-            run.map(|run| run::page(site, overview, run, query, medium))
+            let run = site.run(id);
+            run.map(|run| run::page(site, overview, &run, query, medium))
         }
         _ => None,
     })
@@ -77,13 +77,9 @@ fn finding_link(id: &str, depth: usize) -> Markup {
     html! { a.id href=(finding_url(id, depth)) { (id) } }
 }
 
-/// Renders notices if runs are still loading, or if the file of accepted findings could not be read.
+/// Renders a notice if the file of accepted findings could not be read.
 fn notes(overview: &Overview) -> Markup {
     html! {
-        @if overview.unread > 0 {
-            p.soft { "Still loading " (keyquake_results::counted(overview.unread as u64, "run")) ". "
-                "Some findings may be missing until loading finishes." }
-        }
         @if let Some(problem) = &overview.problem { p.soft { "Cannot show which findings are accepted: " (problem) } }
     }
 }

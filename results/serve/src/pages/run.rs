@@ -64,8 +64,7 @@ pub fn page(
 
 /// Returns the error of a trial that failed to run.
 fn failure(run: &IndexedRun) -> Option<&str> {
-    let trial = run.trial.as_ref().filter(|_| run.verdict.is_none())?;
-    trial.note.failed.as_deref()
+    run.failure.as_deref().filter(|_| run.verdict.is_none())
 }
 
 fn label(run: &IndexedRun) -> &'static str {

@@ -5,11 +5,10 @@ use std::sync::Arc;
 use maud::{Markup, PreEscaped, html};
 
 use super::super::comparison::Fact;
-use super::super::facet::Facet;
+use super::super::facet::{Facet, FacetCounts};
 use super::super::filter::RunFilter;
 use super::super::index::IndexedRun;
 use super::super::layout::{Page, verdict};
-use super::super::overview::Overview;
 use super::{Query, run_link};
 
 /// The number of runs per page on the server.
@@ -18,9 +17,9 @@ const ROWS: usize = 100;
 const SCRIPT: &str = include_str!("../runs.js");
 
 /// Renders one page of the runs that match the query.
-pub fn page(overview: &Overview, query: &Query) -> Page {
+pub fn page(runs: &[Arc<IndexedRun>], query: &Query) -> Page {
     let filter = RunFilter::of_query(query);
-    let chosen = filter.choose(&overview.runs);
+    let chosen = filter.choose(runs);
     let pages = chosen.len().div_ceil(ROWS).max(1);
     let number = query
         .iter()
@@ -37,12 +36,12 @@ pub fn page(overview: &Overview, query: &Query) -> Page {
     let body = html! {
         h1 { "Runs" }
         form.filter action="runs.html" {
-            (fields(overview, &filter))
+            (fields(runs, &filter))
             button { "Filter" }
         }
         form action="compare.html" {
             div.pages {
-                span { (chosen.len()) " of " (overview.runs.len()) " runs" }
+                span { (chosen.len()) " of " (runs.len()) " runs" }
                 @if pages > 1 {
                     @if number > 1 { a rel="prev" href=(link(number - 1)) { "← newer" } }
                     span { "page " (number) " of " (pages) }
@@ -58,11 +57,11 @@ pub fn page(overview: &Overview, query: &Query) -> Page {
 
 /// Renders all runs on a single page, with a script for filtering and comparing. `facts` holds the values to compare
 /// for each run.
-pub fn all_in_one(overview: &Overview, facts: &[(&str, Vec<Fact>)]) -> anyhow::Result<Page> {
+pub fn all_in_one(runs: &[Arc<IndexedRun>], facts: &[(&str, Vec<Fact>)]) -> anyhow::Result<Page> {
     let facts: std::collections::BTreeMap<_, _> = facts.iter().map(|(id, all)| (id, all)).collect();
     // Escape `<`, so that text from a store cannot close the script element.
     let facts = serde_json::to_string(&facts)?.replace('<', "\\u003c");
-    let rows = overview.runs.iter().map(|run| {
+    let rows = runs.iter().map(|run| {
         let terms = Facet::ALL.into_iter().flat_map(|facet| {
             let values = run.values(facet);
             values.map(move |value| format!("{}={value}", facet.name()))
@@ -73,9 +72,9 @@ pub fn all_in_one(overview: &Overview, facts: &[(&str, Vec<Fact>)]) -> anyhow::R
     let body = html! {
         h1 { "Runs" }
         noscript { p { "Filtering and comparing require JavaScript." } }
-        form.filter { (fields(overview, &RunFilter::default())) }
+        form.filter { (fields(runs, &RunFilter::default())) }
         div.pages {
-            span id="count" role="status" { (keyquake_results::counted(overview.runs.len() as u64, "run")) }
+            span id="count" role="status" { (keyquake_results::counted(runs.len() as u64, "run")) }
             button type="button" id="compare" { "Compare the two selected runs" }
         }
         section id="comparison" tabindex="-1" {}
@@ -88,9 +87,21 @@ pub fn all_in_one(overview: &Overview, facts: &[(&str, Vec<Fact>)]) -> anyhow::R
     })
 }
 
-fn fields(overview: &Overview, filter: &RunFilter) -> Markup {
+fn facets(runs: &[Arc<IndexedRun>]) -> FacetCounts {
+    let mut counts = FacetCounts::from(Facet::ALL.map(|facet| (facet, Default::default())));
+    for (facet, value) in runs.iter().flat_map(|run| &run.facets) {
+        *counts
+            .entry(*facet)
+            .or_default()
+            .entry(value.clone())
+            .or_default() += 1;
+    }
+    counts
+}
+
+fn fields(runs: &[Arc<IndexedRun>], filter: &RunFilter) -> Markup {
     html! {
-        @for (facet, values) in &overview.facets {
+        @for (facet, values) in &facets(runs) {
             @let chosen = filter.facets.get(facet);
             label {
                 (facet.label())

@@ -24,13 +24,15 @@ fn ids_and_titles_correspond_one_to_one() {
                     ..in_file(anomaly.as_str(), file)
                 };
                 let one = occurrences(&[(invariant, violation)]).remove(0);
-                let label = (one.title(), one.severity());
+                let label = (one.title.clone(), one.severity);
                 assert_eq!(
                     *by_id.entry(one.signature.clone()).or_insert(label.clone()),
                     label
                 );
                 assert_eq!(
-                    *by_title.entry(one.title()).or_insert(one.signature.clone()),
+                    *by_title
+                        .entry(one.title.clone())
+                        .or_insert(one.signature.clone()),
                     one.signature
                 );
             }
@@ -47,7 +49,7 @@ fn an_error_has_one_title_however_it_is_detected() {
         (invariant, restart),
     ] {
         assert_eq!(
-            occurrences(&[found])[0].title(),
+            occurrences(&[found])[0].title,
             "Node fails: … cannot read entry …: bad checksum"
         );
     }
@@ -56,7 +58,7 @@ fn an_error_has_one_title_however_it_is_detected() {
 #[test]
 fn a_write_that_is_logged_twice_is_not_called_lost() {
     let found = occurrences(&[("ROL-BARRIER", in_file("proposed-twice", "wal"))]).remove(0);
-    assert_eq!(found.title(), "A write is in the Raft log twice");
+    assert_eq!(found.title, "A write is in the Raft log twice");
     assert!(
         found.has_id(
             &Signature::new("clients: acknowledged writes are lost at the raft cutover").id()
@@ -84,7 +86,7 @@ fn missing_keys_and_unreadable_data_are_data_loss() {
         "sidecar-gone",
     ] {
         assert_eq!(
-            occurrences(&[("ENC-OPEN", in_file(anomaly, "fsm.db"))])[0].severity(),
+            occurrences(&[("ENC-OPEN", in_file(anomaly, "fsm.db"))])[0].severity,
             Severity::DataLoss
         );
     }
@@ -153,7 +155,7 @@ fn a_power_loss_does_not_explain_an_earlier_or_later_loss() {
 fn a_restarted_node_that_returns_errors_keeps_its_released_id() {
     let unserved = violation("member-unserved", Some("n1"), Some(7));
     let found = occurrences(&[("ROL-RESTART", unserved)]).remove(0);
-    assert_eq!(found.title(), "A running node does not serve clients");
+    assert_eq!(found.title, "A running node does not serve clients");
     assert!(found.has_id("F-xfmg"));
 }
 
@@ -189,7 +191,7 @@ fn outages_keep_their_released_ids() {
 fn a_title_omits_a_one_letter_level() {
     let line = "2027-01-03 15:52:39.335224 C | etcdmain: wal: max entry size limit exceeded";
     assert_eq!(
-        occurrences(&[exit("n1", 3, line)])[0].title(),
+        occurrences(&[exit("n1", 3, line)])[0].title,
         "Node fails: etcdmain: wal: max entry size limit exceeded"
     );
 }
@@ -199,7 +201,7 @@ fn a_shortened_error_shows_where_numbers_were() {
     let line = "ERROR the log entry cannot be decoded, so the node stops applying entries index=1685 \
                 err=\"decode entry: got 9 bytes, want >= 34";
     assert_eq!(
-        occurrences(&[exit("n1", 3, line)])[0].title(),
+        occurrences(&[exit("n1", 3, line)])[0].title,
         "Node fails: decode entry: got … bytes, want >= …"
     );
 }
@@ -230,10 +232,7 @@ fn a_failed_start_is_named_by_its_error_however_it_is_detected() {
             specific.signature.to_string(),
             "nodes: a start fails: unable to read key"
         );
-        assert_eq!(
-            specific.title(),
-            "Node fails to start: unable to read key …"
-        );
+        assert_eq!(specific.title, "Node fails to start: unable to read key …");
         assert!(general.names().all(|name| specific.has_id(&name.id())));
         assert_eq!(specific.violations, general.violations);
     }
@@ -263,7 +262,7 @@ fn an_outage_is_named_by_most_of_its_errors_if_they_are_specific() {
         };
         let mut judgement = judgement(&[("AVAIL", outage)]);
         add_store_errors(&mut judgement, &context, None, "logs".as_ref());
-        defects(&judgement, Some(&context))[0].title()
+        defects(&judgement, Some(&context))[0].title.clone()
     };
     let redirects = ["timeout", "not-leader", "not-leader"];
     assert_eq!(

@@ -1,6 +1,5 @@
 //! The rules that derive the probable cause of one occurrence.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use keyquake_findings::{
@@ -11,6 +10,7 @@ use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::ReaderRole;
 use keyquake_trials::TrialRecord;
 use keyquake_workloads::Protocol;
+use serde::{Deserialize, Serialize};
 
 /// A symptom that this many trials show without a certain fault probably has the same cause with that fault.
 const COMMON: usize = 2;
@@ -47,14 +47,14 @@ const DETECTABLE: [(Anomaly, ErrorSubject); 2] = [
     (Anomaly::WriterWithoutRow, ErrorSubject::RegistryRow),
 ];
 
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum ProbableCause<'a> {
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum ProbableCause {
     /// The finding, with its title, that started the incident. It is the occurrence itself if no rule applies.
-    Finding(&'a Signature, String),
+    Finding(Signature, String),
     /// The stack frame and the start of the error.
-    Crash(&'a str, String),
-    Command(&'a str),
-    Reads(&'a str),
+    Crash(String, String),
+    Command(String),
+    Reads(String),
     Conflicts,
     Duplicates,
     DroppedWrites(Option<Protocol>),
@@ -63,13 +63,21 @@ pub enum ProbableCause<'a> {
 }
 
 /// The number of trials of one store in which a cause appears without the fault that could explain it.
-#[derive(Default)]
-pub struct Background(BTreeMap<ProbableCause<'static>, usize>);
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct CauseCounts(Vec<(ProbableCause, usize)>);
 
-impl Background {
+/// The cause that an occurrence votes for.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CauseVote {
+    /// The cause if other trials commonly show it.
+    if_common: Option<ProbableCause>,
+    otherwise: ProbableCause,
+}
+
+impl CauseCounts {
     pub fn add(&mut self, trial: &TrialRecord) {
         let mut causes = Vec::from_iter(trial.occurrences.iter().filter_map(|one| {
-            let scope = one.scope.as_ref()?;
+            let scope = &one.scope;
             let is_without_fault = one
                 .violations
                 .iter()
@@ -84,22 +92,18 @@ impl Background {
         causes.sort();
         causes.dedup();
         for cause in causes {
-            *self.0.entry(cause).or_default() += 1;
+            match self.0.iter_mut().find(|(known, _)| *known == cause) {
+                Some((_, count)) => *count += 1,
+                None => self.0.push((cause, 1)),
+            }
         }
-    }
-
-    fn if_common(&self, cause: ProbableCause<'static>) -> Option<ProbableCause<'static>> {
-        (*self.0.get(&cause)? >= COMMON).then_some(cause)
     }
 }
 
-impl<'a> ProbableCause<'a> {
-    /// Returns the cause of `one`. `trial` contains all occurrences in its trial.
-    pub fn of(
-        one: &'a FindingOccurrence,
-        trial: &[&'a FindingOccurrence],
-        background: &Background,
-    ) -> Self {
+impl CauseVote {
+    /// Returns the vote of `one`. `trial` contains all occurrences in its trial.
+    pub fn of(one: &FindingOccurrence, trial: &[FindingOccurrence]) -> CauseVote {
+        let trial = &Vec::from_iter(trial.iter().flat_map(FindingOccurrence::with_consequences));
         let one = detected(one, trial).unwrap_or(one);
         let one = key_failure(one, trial).unwrap_or(one);
         let one = same_plaintext(one, trial).unwrap_or(one);
@@ -107,13 +111,34 @@ impl<'a> ProbableCause<'a> {
         let has_other_losses = trial.iter().any(|other| {
             Invariant::is_among(&other.invariant, &[Invariant::Conv, Invariant::GroupAtomic])
         });
-        by_symptom(one, background)
-            .filter(|cause| *cause != ProbableCause::Conflicts || !has_other_losses)
-            .unwrap_or_else(|| ProbableCause::Finding(&one.signature, one.title()))
+        let [if_common, otherwise] = by_symptom(one).map(|cause| {
+            cause.filter(|cause| *cause != ProbableCause::Conflicts || !has_other_losses)
+        });
+        CauseVote {
+            if_common,
+            otherwise: otherwise.unwrap_or_else(|| {
+                ProbableCause::Finding(one.signature.clone(), one.title.clone())
+            }),
+        }
     }
 
+    pub fn cause(&self, counts: &CauseCounts) -> &ProbableCause {
+        let is_common = |cause: &&ProbableCause| {
+            counts
+                .0
+                .iter()
+                .any(|(known, count)| known == *cause && *count >= COMMON)
+        };
+        self.if_common
+            .as_ref()
+            .filter(is_common)
+            .unwrap_or(&self.otherwise)
+    }
+}
+
+impl ProbableCause {
     pub fn is_finding(&self, signature: &Signature) -> bool {
-        matches!(self, ProbableCause::Finding(own, _) if *own == signature)
+        matches!(self, ProbableCause::Finding(own, _) if own == signature)
     }
 }
 
@@ -123,12 +148,10 @@ fn detected<'a>(
     trial: &[&'a FindingOccurrence],
 ) -> Option<&'a FindingOccurrence> {
     let is_fatal = failure.violations.iter().any(|one| one.is_fatal);
-    let own = failure.scope.as_ref().filter(|_| is_fatal)?;
+    let own = is_fatal.then_some(&failure.scope)?;
     let (nodes, subjects) = (&own.nodes, &own.error_subjects);
     trial.iter().copied().find(|other| {
-        let Some(scope) = &other.scope else {
-            return false;
-        };
+        let scope = &other.scope;
         let is_same_entry = scope
             .log_index
             .is_some_and(|index| subjects.contains(&ErrorSubject::LogIndex(index)));
@@ -151,17 +174,14 @@ fn key_failure<'a>(
     one: &FindingOccurrence,
     trial: &[&'a FindingOccurrence],
 ) -> Option<&'a FindingOccurrence> {
-    let own = one
-        .scope
-        .as_ref()
-        .filter(|_| Invariant::is_among(&one.invariant, &NEED_KEYS))?;
+    let own = Invariant::is_among(&one.invariant, &NEED_KEYS).then_some(&one.scope)?;
     // This circumstance also covers the entries that such a node has replicated to others.
     let is_without_keys = one
         .violations
         .iter()
         .any(|one| one.circumstances.contains(&Circumstance::NodeWithoutKeys));
     let candidates = trial.iter().filter_map(|other| {
-        let scope = other.scope.as_ref()?;
+        let scope = &other.scope;
         let (failure, is_elsewhere) = (scope.key_failure?, own.nodes.is_disjoint(&scope.nodes));
         let is_related = !is_elsewhere || is_without_keys && failure != KeyFailure::EncryptionOff;
         is_related.then_some(((is_elsewhere, failure), *other))
@@ -176,18 +196,10 @@ fn same_plaintext<'a>(
     one: &FindingOccurrence,
     trial: &[&'a FindingOccurrence],
 ) -> Option<&'a FindingOccurrence> {
-    let own = one
-        .scope
-        .as_ref()
-        .filter(|_| one.invariant == Invariant::EncPlain.as_str())?;
+    let own = (one.invariant == Invariant::EncPlain.as_str()).then_some(&one.scope)?;
     let is_same = |other: &&FindingOccurrence| {
         // Unrelated leaks affect all nodes alike, so only a single node is evidence of one cause.
-        other.invariant == one.invariant
-            && own.nodes.len() == 1
-            && other
-                .scope
-                .as_ref()
-                .is_some_and(|scope| scope.nodes == own.nodes)
+        other.invariant == one.invariant && own.nodes.len() == 1 && other.scope.nodes == own.nodes
     };
     trial
         .iter()
@@ -196,49 +208,46 @@ fn same_plaintext<'a>(
         .min_by_key(|other| &other.signature)
 }
 
-fn by_symptom<'a>(
-    one: &'a FindingOccurrence,
-    background: &Background,
-) -> Option<ProbableCause<'a>> {
-    let scope = one.scope.as_ref()?;
+/// Returns the cause that applies if it is common in other trials, and the one that applies otherwise.
+fn by_symptom(one: &FindingOccurrence) -> [Option<ProbableCause>; 2] {
+    let scope = &one.scope;
+    let certain = |cause| [None, Some(cause)];
     // Transactions across Raft groups have a commit protocol of their own.
     if Invariant::is_among(
         &one.invariant,
         &[Invariant::GroupAtomic, Invariant::GroupOrder],
     ) {
-        return None;
+        return [None, None];
     }
     if let Some((frame, error)) = scope.frame.as_ref().zip(one.said.as_ref()) {
-        return Some(ProbableCause::Crash(frame, log_template(error)));
+        return certain(ProbableCause::Crash(frame.clone(), log_template(error)));
     }
     if let Some(command) = &scope.command {
-        return Some(ProbableCause::Command(command));
+        return certain(ProbableCause::Command(command.clone()));
     }
     if one.invariant == Invariant::Lin.as_str() && one.anomaly == Anomaly::StaleRead {
         if scope.may_be_lost_update {
-            return background.if_common(ProbableCause::Conflicts);
+            return [Some(ProbableCause::Conflicts), None];
         }
         // A follower's lag cannot explain a stale read on the current leader.
         if scope.reader == Some(ReaderRole::Leader) {
-            return None;
+            return [None, None];
         }
         let deposed = (scope.reader == Some(ReaderRole::FormerLeader))
             .then_some(ProbableCause::DeposedLeader);
-        return background
-            .if_common(ProbableCause::FollowerReads(scope.protocol))
-            .or(deposed);
+        return [Some(ProbableCause::FollowerReads(scope.protocol)), deposed];
     }
     if scope.is_duplicate || one.anomaly == Anomaly::ProposedTwice {
-        return Some(ProbableCause::Duplicates);
+        return certain(ProbableCause::Duplicates);
     }
     match lost_write(one, scope) {
-        Some(cause) if scope.is_after_power_loss => background.if_common(cause),
-        Some(cause) => Some(cause),
-        None => scope.misread_type.as_deref().map(ProbableCause::Reads),
+        Some(cause) if scope.is_after_power_loss => [Some(cause), None],
+        Some(cause) => certain(cause),
+        None => [None, scope.misread_type.clone().map(ProbableCause::Reads)],
     }
 }
 
-fn lost_write(one: &FindingOccurrence, scope: &OccurrenceScope) -> Option<ProbableCause<'static>> {
+fn lost_write(one: &FindingOccurrence, scope: &OccurrenceScope) -> Option<ProbableCause> {
     if Anomaly::is_among(&one.anomaly, &CONFLICTS)
         || TRANSACTION_CONFLICTS.contains(&one.anomaly.as_str())
     {
@@ -247,7 +256,7 @@ fn lost_write(one: &FindingOccurrence, scope: &OccurrenceScope) -> Option<Probab
     (one.anomaly == Anomaly::LostWrite).then_some(ProbableCause::DroppedWrites(scope.protocol))
 }
 
-impl fmt::Display for ProbableCause<'_> {
+impl fmt::Display for ProbableCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let over = |protocol: &Option<Protocol>| {
             protocol.map_or(String::new(), |name| format!(" ({name} protocol)"))

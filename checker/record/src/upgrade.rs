@@ -3,16 +3,85 @@
 //!
 //! The patterns match what those versions wrote, so do not update them when the current messages change.
 
-use elle_rs::history::{ExitEvent, FaultEvent, OutcomeEvent};
+use elle_rs::history::{ExitEvent, FaultEvent, OutcomeEvent, words};
 use keyquake_rollout::Call;
 
-use crate::facts::{ExitFacts, FaultFacts, OutcomeFacts};
+use crate::evidence::EvidenceIndex;
+use crate::facts::{EventFacts, ExitFacts, Facts, FaultFacts, OutcomeFacts};
 use crate::finding_facts::{FindingFacts, ReaderRole};
 use crate::node::node_position;
-use crate::node_log::{last_error, node_output};
+use crate::node_log::{last_error, node_output, read_node_log};
+use crate::run::RecordedRun;
 use crate::subject::{StepSubject, SubjectKind};
+use crate::violation::Violation;
 
-pub(crate) fn fault(event: &FaultEvent) -> FaultFacts {
+impl RecordedRun {
+    /// Adds the reasons for exits that earlier versions left in the nodes' logs.
+    pub(crate) fn recover_log_lines(&mut self) {
+        let logs = self.path.with_file_name("logs");
+        let recover = |node: u16, time_ns| {
+            let log = read_node_log(&logs, &words::node(node).to_string()).ok()?;
+            exit_line(&log, time_ns)
+        };
+        for (exit, facts) in &mut self.timeline.exits {
+            if facts.log_line.is_none()
+                && !facts.is_external_signal
+                && let Some(line) = recover(exit.node, exit.time_ns)
+            {
+                facts.log_line = Some(line);
+                self.facts
+                    .0
+                    .insert(exit.index, EventFacts::Exit(facts.clone()));
+            }
+        }
+        let failed = self.observations.failed_processes.iter_mut();
+        for process in failed.filter(|process| process.log_line.is_none()) {
+            process.log_line = recover(process.node, process.exited_ns);
+        }
+    }
+}
+
+impl EvidenceIndex {
+    pub(crate) fn with_exit_codes(mut self) -> EvidenceIndex {
+        for process in &mut self.loads {
+            process.exit_code = (process.exit_code).or_else(|| exit_code(process.ending.as_ref()?));
+        }
+        self
+    }
+}
+
+impl Violation {
+    /// Returns the violation's stored details, or else recovers them from `about`.
+    pub fn circumstances(&self) -> Option<FindingFacts> {
+        (self.facts.clone()).or_else(|| finding(self.about.as_deref()?))
+    }
+}
+
+/// Each function returns the stored facts of an event, or else recovers them.
+impl Facts {
+    pub fn of_fault(&self, event: &FaultEvent) -> FaultFacts {
+        match self.0.get(&event.index) {
+            Some(EventFacts::Fault(facts)) => facts.clone(),
+            _ => fault(event),
+        }
+    }
+
+    pub(crate) fn of_exit(&self, event: &ExitEvent) -> ExitFacts {
+        match self.0.get(&event.index) {
+            Some(EventFacts::Exit(facts)) => facts.clone(),
+            _ => exit(event),
+        }
+    }
+
+    pub(crate) fn of_outcome(&self, event: &OutcomeEvent) -> OutcomeFacts {
+        match self.0.get(&event.index) {
+            Some(EventFacts::Outcome(facts)) => facts.clone(),
+            _ => outcome(event),
+        }
+    }
+}
+
+fn fault(event: &FaultEvent) -> FaultFacts {
     // The title is the kind, followed by its options: `power-loss like ext4, draw 8`.
     let options = event.name.split_once(' ');
     FaultFacts {
@@ -34,7 +103,7 @@ fn cuts(evidence: &str) -> Option<Vec<(u16, u16)>> {
     format!("n{links}").split(',').map(link).collect()
 }
 
-pub(crate) fn exit(event: &ExitEvent) -> ExitFacts {
+fn exit(event: &ExitEvent) -> ExitFacts {
     let parts = event.ending.split_once(": ");
     let description = parts.map_or(&*event.ending, |(description, _)| description);
     ExitFacts {
@@ -46,13 +115,13 @@ pub(crate) fn exit(event: &ExitEvent) -> ExitFacts {
 }
 
 /// Parses `exited with code 1`.
-pub(crate) fn exit_code(ending: &str) -> Option<i32> {
+fn exit_code(ending: &str) -> Option<i32> {
     ending.strip_prefix("exited with code ")?.parse().ok()
 }
 
 /// Finds the reason for an exit or stall that was recorded at `time_ns` without one. This is the last line of a process
 /// that exited with a code, and otherwise its last error.
-pub(crate) fn exit_line(log: &str, time_ns: u64) -> Option<String> {
+fn exit_line(log: &str, time_ns: u64) -> Option<String> {
     /// The maximum delay between an exit appearing in the node's log and the run recording it.
     const NOTICED_WITHIN_S: f64 = 2.0;
     let age_s = |line: &str| {
@@ -73,7 +142,7 @@ pub(crate) fn exit_line(log: &str, time_ns: u64) -> Option<String> {
     }
 }
 
-pub(crate) fn outcome(event: &OutcomeEvent) -> OutcomeFacts {
+fn outcome(event: &OutcomeEvent) -> OutcomeFacts {
     OutcomeFacts {
         key_id: None,
         skipped: None,
@@ -112,7 +181,7 @@ fn log_index(evidence: &str) -> Option<u64> {
 }
 
 /// Parses the `about` field of a finding: `start of n2: halts` or `a follower, at a fault`.
-pub fn finding(about: &str) -> Option<FindingFacts> {
+fn finding(about: &str) -> Option<FindingFacts> {
     if let Some((text, observed)) = about.rsplit_once(": ") {
         let (subject, observed) = (subject(text), observed.parse().ok()?);
         return Some(FindingFacts::Step { subject, observed });

@@ -4,14 +4,14 @@
 //! In an acceptance without a version, an outage of writes includes an outage of all requests, and either of these
 //! includes an outage during a fault.
 
-mod former;
-
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::{InvariantVerdict, Violation};
 
-use super::clients::Symptom;
-use super::{Defect, Group, Kind, Name, clients, disks, exits, keyless, outages, steps};
+use super::former::former_name;
 use crate::context::FindingContext;
+use crate::defects::clients::Symptom;
+use crate::defects::{Defect, Group, Kind, Name, clients, disks, exits, keyless, outages, steps};
+use crate::earlier_ids::EarlierIds;
 use crate::log_template::log_template;
 use crate::roles::role;
 use crate::signature::Signature;
@@ -19,7 +19,7 @@ use crate::signature::Signature;
 const ROW_DIFFERENCES: [Anomaly; 2] = [Anomaly::RowDiffers, Anomaly::RowMissing];
 
 /// Names the defects of one run by the rules of ID version 0.
-pub struct EarlierIds<'a> {
+pub struct EarlierNaming<'a> {
     context: &'a FindingContext,
     /// The signature of all ordering anomalies, which were named after the most general role in the run.
     order: String,
@@ -27,7 +27,7 @@ pub struct EarlierIds<'a> {
     difference: Option<String>,
 }
 
-impl<'a> EarlierIds<'a> {
+impl<'a> EarlierNaming<'a> {
     pub fn of(invariants: &[InvariantVerdict], context: &'a FindingContext) -> Self {
         let all = invariants
             .iter()
@@ -42,15 +42,27 @@ impl<'a> EarlierIds<'a> {
         let largest = all
             .filter(|(_, one)| one.is_any(&ROW_DIFFERENCES) && one.mechanism.is_some())
             .max_by_key(|(_, one)| one.places);
-        EarlierIds {
+        EarlierNaming {
             context,
             order: clients::stale_reads(roles.max()).signature,
             difference: largest.map(|(id, one)| of_disk(id, one)),
         }
     }
 
+    pub fn ids(&self, group: &Group<'_>) -> EarlierIds {
+        let catch_alls = group.all().filter_map(|one| one.catch_all.as_deref());
+        EarlierIds {
+            catch_alls: catch_alls
+                .map(|text| Signature::of_store(self.context.store.as_deref(), text))
+                .collect(),
+            renamed: self.renamed(group),
+            former: former(group),
+            lacks_circumstances: false,
+        }
+    }
+
     /// Returns the earlier signatures of a group, or nothing if none of them has changed.
-    pub fn renamed(&self, group: &Group<'_>) -> Vec<Signature> {
+    fn renamed(&self, group: &Group<'_>) -> Vec<Signature> {
         // The root cause's signature comes first, even if it is unchanged. Otherwise, a user who accepted only a
         // symptom would implicitly accept the root cause too.
         let mut all = Vec::from_iter(group.all().map(|one| self.signature(one)));
@@ -144,10 +156,10 @@ impl<'a> EarlierIds<'a> {
 }
 
 /// Returns the signatures that a group's members had before findings were named by their cause.
-pub fn former(group: &Group<'_>) -> Vec<Signature> {
+fn former(group: &Group<'_>) -> Vec<Signature> {
     let mut all = Vec::from_iter(group.all().map(|one| {
         let about = one.about_file(one.violation.location.file.as_deref());
-        former::former_name(
+        former_name(
             one.invariant,
             &one.violation.anomaly,
             about.as_deref(),
