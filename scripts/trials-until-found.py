@@ -1,10 +1,13 @@
 #!/usr/bin/env python3
 """Counts the trials until the example campaign finds a seeded bug.
 
-    scripts/trials-until-found.py DIR [BUG...]
+    scripts/trials-until-found.py DIR [BUG...] [--cpu SECONDS]
 
 Without bug names, a fixed random sample is used. Each bug gets its own campaign in DIR. Its file
 is the output of `keyquake campaign --example`, plus a line that enables the bug.
+
+With --cpu, a campaign stops once it and its nodes have used that much CPU time. For the bug `none`,
+this measures what a number of trials costs.
 
 A bug counts as found only if a trial violates the bug's invariant, or has another violation and
 logs that the bug took effect. Whenever the expected invariant is not among the violated ones, read
@@ -15,6 +18,7 @@ import argparse
 import concurrent.futures
 import dataclasses
 import json
+import os
 import pathlib
 import random
 import signal
@@ -24,7 +28,7 @@ import time
 import zlib
 
 PROGRAM = pathlib.Path(__file__).resolve().parent.parent / "target" / "debug" / "keyquake"
-SAMPLE_SEED = 92
+SAMPLE_SEED = 117
 SAMPLE_SIZE = 30
 
 
@@ -36,10 +40,11 @@ class Search:
     expected: str
     triggered_in: int | None = None
     found_in: int | None = None
+    cpu_s: float = 0
     violated: list[str] = dataclasses.field(default_factory=list)
 
     def row(self) -> str:
-        cells = [self.triggered_in or "-", self.found_in or "-"]
+        cells = [self.triggered_in or "-", self.found_in or "-", round(self.cpu_s)]
         cells += [self.expected, ", ".join(self.violated)]
         return f"| `{self.bug}` | {' | '.join(map(str, cells))} |"
 
@@ -52,8 +57,20 @@ def finished_trials(results: pathlib.Path) -> list[pathlib.Path]:
     return sorted(note.parent for note in results.glob("[0-9]*/trial.json"))
 
 
-def run_campaign(bug: str, options: argparse.Namespace) -> list[pathlib.Path]:
+def cpu_seconds(pid: str) -> float:
+    """Returns the CPU time of a process and its descendants, including those that have exited."""
+    try:
+        fields = pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+        lists = [one.read_text() for one in pathlib.Path(f"/proc/{pid}/task").glob("*/children")]
+    except OSError:
+        return 0
+    own = sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK")
+    return own + sum(map(cpu_seconds, " ".join(lists).split()))
+
+
+def run_campaign(result: Search, options: argparse.Namespace) -> list[pathlib.Path]:
     """Runs trials one at a time until one has a finding, and returns their directories."""
+    bug = result.bug
     directory: pathlib.Path = options.directory / bug
     directory.mkdir(parents=True)
     example = output(options.program, "campaign", "--example")
@@ -66,6 +83,9 @@ def run_campaign(bug: str, options: argparse.Namespace) -> list[pathlib.Path]:
         subprocess.Popen(command, stdout=log, stderr=log) as campaign,
     ):
         while campaign.poll() is None and len(finished_trials(results)) < options.trials:
+            result.cpu_s = max(result.cpu_s, cpu_seconds(str(campaign.pid)))
+            if result.cpu_s >= options.cpu:
+                break
             time.sleep(1)
         campaign.send_signal(signal.SIGINT)
     if not finished_trials(results):
@@ -75,7 +95,7 @@ def run_campaign(bug: str, options: argparse.Namespace) -> list[pathlib.Path]:
 
 def search(bug: str, expected: str, options: argparse.Namespace) -> Search:
     result = Search(bug, expected)
-    for number, trial in enumerate(run_campaign(bug, options), start=1):
+    for number, trial in enumerate(run_campaign(result, options), start=1):
         triggered = any(b"took effect" in log.read_bytes() for log in trial.glob("logs/*.log"))
         if triggered:
             result.triggered_in = result.triggered_in or number
@@ -95,18 +115,19 @@ def main() -> None:
     parser.add_argument("directory", type=pathlib.Path)
     parser.add_argument("bugs", nargs="*")
     parser.add_argument("--trials", type=int, default=20, help="maximum number of trials per bug")
+    parser.add_argument("--cpu", type=float, default=float("inf"), help="CPU seconds per bug")
     parser.add_argument("--parallel", type=int, default=5, help="number of concurrent campaigns")
     parser.add_argument("--program", type=pathlib.Path, default=PROGRAM)
     options = parser.parse_args()
     catalogue = json.loads(output(options.program, "bugs", "--json"))
     expected = {bug["name"]: bug["breaks"] for bug in catalogue}
     bugs = options.bugs or random.Random(SAMPLE_SEED).sample(sorted(expected), SAMPLE_SIZE)
-    if unknown := sorted(set(bugs) - set(expected)):
+    if unknown := sorted(set(bugs) - set(expected) - {"none"}):
         parser.error(f"unknown bug {unknown[0]}; `keyquake bugs` lists the names")
-    print("| bug | triggered in trial | found in trial | expected | violated |")
-    print("|---|---|---|---|---|")
+    print("| bug | triggered in trial | found in trial | CPU seconds | expected | violated |")
+    print("|---|---|---|---|---|---|")
     with concurrent.futures.ThreadPoolExecutor(options.parallel) as pool:
-        searches = list(pool.map(lambda bug: search(bug, expected[bug], options), bugs))
+        searches = list(pool.map(lambda bug: search(bug, expected.get(bug, ""), options), bugs))
     found = sum(one.found_in is not None for one in searches)
     # A bug that was not found counts as needing more trials than any other.
     median = statistics.median(one.found_in or float("inf") for one in searches)

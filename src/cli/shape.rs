@@ -113,6 +113,7 @@ impl ShapeArgs {
             faults: self.faults.clone(),
             without: self.without.clone(),
             rate: self.rate,
+            is_light: false,
             clients: self.clients,
             protocol: self.protocol.clone(),
             target: self.target.clone(),

@@ -21,6 +21,9 @@ const AIMED_EVERY: usize = 3;
 /// A situation that has not been reached precedes all others until this many trials have aimed at it.
 const URGENT_ATTEMPTS: usize = 3;
 
+/// Of the trials that need no particular load, one in this many has the full one, because races need it.
+const FULL_LOAD_EVERY: usize = 8;
+
 /// What the next trial should do.
 pub(super) struct Assignment {
     pub kind: &'static TrialKind,
@@ -28,6 +31,7 @@ pub(super) struct Assignment {
     pub goal: Option<Goal>,
     /// The aims of all situations of the kind, least reached first.
     pub aims: Vec<Aim>,
+    pub is_light: bool,
 }
 
 /// A situation that the campaign file allows.
@@ -91,6 +95,7 @@ impl Agenda {
             kind,
             goal: None,
             aims: Vec::new(),
+            is_light: false,
         }
     }
 
@@ -128,7 +133,19 @@ impl Agenda {
             self.goals[index].attempts += 1;
             self.goals[index].clone()
         });
-        Assignment { kind, goal, aims }
+        // The offset keeps a short campaign from giving the full load to the first trial of every kind.
+        let turn = self.counts(kind).started
+            + KINDS
+                .iter()
+                .position(|one| *one == kind)
+                .unwrap_or_default();
+        let is_light = !kind.keeps_load && !turn.is_multiple_of(FULL_LOAD_EVERY);
+        Assignment {
+            kind,
+            goal,
+            aims,
+            is_light,
+        }
     }
 
     /// Records the end of a trial that [`Self::next`] returned.

@@ -1,7 +1,7 @@
 //! Generates random plans for the next trial on the [agenda](super::agenda), and picks the one that adds the most
 //! coverage.
 //!
-//! Coverage counts combinations of two or three values. The variations of a fault count as values too: a long duration,
+//! Coverage counts pairs of values. The variations of a fault count as values too: a long duration,
 //! each clock or network setting, and operator steps during the fault. So do the store's default settings, a restart of
 //! an empty store, and a workload at full speed.
 
@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context, ensure};
 use keyquake_nemesis::SeededRng;
 use keyquake_operator::Leaders;
-use keyquake_plan::generate::{self, Aim, HostCapabilities, PlanOptions, TrialKind};
+use keyquake_plan::generate::{self, Aim, HostCapabilities, LIGHT_DIVISOR, PlanOptions, TrialKind};
 use keyquake_plan::untried::{NONE, OPERATOR};
 use keyquake_plan::{ClusterPlan, Encryption, Plan, Programs};
 use keyquake_trials::plan_features::features;
@@ -208,6 +208,7 @@ impl<'a> Chooser<'a> {
         );
         let mix = FaultMix {
             has_aim: goal.is_some(),
+            is_light: assignment.is_light && self.file.combine.rate.is_empty(),
             ..FaultMix::random(&mut self.rng, kind, &store)
         };
         let omitted = avoidance
@@ -380,6 +381,8 @@ impl<'a> Chooser<'a> {
         let nodes = pick(&mut self.rng, &combine.nodes);
         let rate = pick(&mut self.rng, &combine.rate);
         let runtime = pick(&mut self.rng, &combine.runtime);
+        let is_scaled = mix.is_light && self.file.combine.snapshot_every.is_empty();
+        let divisor = if is_scaled { LIGHT_DIVISOR } else { 1 };
         let options = PlanOptions {
             seed: Some(seed),
             time: Some(self.file.time),
@@ -391,13 +394,15 @@ impl<'a> Chooser<'a> {
                 bugs: split(bug.filter(|bug| *bug != "none")),
                 variant: selected,
                 runtime: runtime.unwrap_or_default(),
-                snapshot_every: pick(&mut self.rng, &combine.snapshot_every),
+                snapshot_every: pick(&mut self.rng, &combine.snapshot_every)
+                    .map(|entries| entries / divisor),
                 ..ClusterPlan::new(self.file.system, nodes.unwrap_or(3))
             },
             workload,
             faults,
             without: (combine.without.iter().filter(|_| operates).cloned()).collect(),
             rate,
+            is_light: mix.is_light,
             clients: None,
             protocol,
             target,
@@ -436,11 +441,6 @@ fn pick_kek_source(
     combine: &Combine,
     supports_kms: bool,
 ) -> Option<KekSource> {
-    // Don't advance the RNG if `kms` is not set, so that a seed generates the same plans as it did before that key
-    // existed.
-    if combine.kms.is_empty() {
-        return None;
-    }
     if !supports_kms && combine.kms.contains(&KekSource::FILE) {
         return Some(KekSource::FILE);
     }

@@ -30,6 +30,7 @@ pub(super) struct FaultMix {
     pub stops_nodes: bool,
     /// Whether the trial aims at a situation, so that no fault may displace its steps.
     pub has_aim: bool,
+    pub is_light: bool,
     pub kind: &'static TrialKind,
 }
 
@@ -39,6 +40,7 @@ impl Default for FaultMix {
             operates: false,
             stops_nodes: false,
             has_aim: false,
+            is_light: false,
             kind: &kinds::ANY_FAULTS,
         }
     }
@@ -51,6 +53,7 @@ impl FaultMix {
             stops_nodes: kind.other_faults == OtherFaults::Stopping
                 || (kind.faults.is_empty() && !rng.once_in(3)),
             has_aim: false,
+            is_light: false,
             kind,
         }
     }

@@ -13,7 +13,7 @@ use super::arguments::{Allowed, list, newest_of_all, releases};
 use super::maintenance::MaintenanceSteps;
 use super::options::{HostCapabilities, PlanOptions};
 use super::variety::{self, WorkloadSet};
-use super::{groups, next_key};
+use super::{groups, light, next_key};
 use crate::names::unknown;
 use crate::{ClusterPlan, DiskSize, Encryption, FORMAT, Plan, Programs, default_release};
 
@@ -138,10 +138,17 @@ fn cluster(
     // The reference store preallocates nothing.
     let logs = if store.is_built_in { 1 } else { cluster.groups };
 
+    let divisor = if options.is_light {
+        light::LIGHT_DIVISOR
+    } else {
+        1
+    };
     let needs_disks = allowed.faults.iter().any(|kind| kind.needs_disks);
     Ok(ClusterPlan {
         release,
-        snapshot_every: (cluster.snapshot_every).or(variety::snapshot_every(seed, store)),
+        snapshot_every: cluster
+            .snapshot_every
+            .or(variety::snapshot_every(seed, store).map(|entries| entries / divisor)),
         disk: needs_disks.then_some(DiskSize::for_logs(logs)),
         bugs: list("--bug", &cluster.bugs)?,
         releases,
@@ -163,7 +170,7 @@ fn workloads(
         .map(str::parse)
         .transpose()?;
     let named = list("--workload", &plan_options.workload)?;
-    let chosen = if named.is_empty() {
+    let mut chosen = if named.is_empty() {
         variety::workloads(seed, time, store, set, protocol)
     } else {
         named
@@ -184,6 +191,12 @@ fn workloads(
         plan_options.cluster.system,
         plan_options.protocol.as_deref().unwrap_or_default()
     );
+    if plan_options.is_light {
+        if named.is_empty() {
+            chosen = light::select(&chosen, seed, set);
+        }
+        light::slow_down(&mut chosen);
+    }
     // With megabyte-sized values, a load that ramps up would slow down any store, so use a steady load instead.
     let has_large = chosen.iter().any(|options| options.large_values);
     let load = match variety::load(seed) {

@@ -24,6 +24,8 @@ pub struct TrialKind {
     pub share: fn(&StoreFacts) -> usize,
     /// Whether gates use the kind too. They have time for only a few random trials.
     pub is_in_gates: bool,
+    /// Whether the kind depends on its load. Otherwise, most of a campaign's trials get a [light](super::light) one.
+    pub keeps_load: bool,
     pub prefers: Preferences,
     /// Whether the trial has operator steps, if the campaign file lists them.
     pub has_steps: fn(&StoreFacts) -> bool,
@@ -121,6 +123,7 @@ impl TrialKind {
         about: "",
         share: |_| 0,
         is_in_gates: true,
+        keeps_load: false,
         prefers: Preferences::NONE,
         has_steps: |_| false,
         faults: &[],

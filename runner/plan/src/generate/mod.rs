@@ -10,6 +10,7 @@ mod groups;
 mod kind;
 pub mod kinds;
 mod length;
+mod light;
 mod long_fault;
 mod maintenance;
 mod next_key;
@@ -37,6 +38,7 @@ pub use self::kind::{
 };
 pub use self::kinds::sustained_time;
 pub use self::length::plan;
+pub use self::light::LIGHT_DIVISOR;
 pub use self::long_fault::is_cut_short;
 pub use self::options::{HostCapabilities, PlanOptions};
 pub use self::state::FULL_SPEED;

@@ -28,6 +28,8 @@ pub struct PlanOptions {
     pub without: Vec<String>,
     /// Operations per second of each workload.
     pub rate: Option<f64>,
+    /// Whether the load is [light](super::light), unless `rate` is given.
+    pub is_light: bool,
     /// Concurrent clients of each workload.
     pub clients: Option<u32>,
     pub protocol: Option<String>,
@@ -66,6 +68,7 @@ impl PlanOptions {
             faults: Vec::new(),
             without: Vec::new(),
             rate: None,
+            is_light: false,
             clients: None,
             protocol: None,
             target: None,

@@ -4,10 +4,11 @@
 use std::time::Duration;
 
 use keyquake_nemesis::{PlannedFault, SeededRng};
-use keyquake_workloads::{APPEND, Load, REGISTER, WATCH, WorkloadOptions};
+use keyquake_workloads::{Load, WATCH, WorkloadOptions};
 
 use super::draft::Draft;
 use super::options::PlanOptions;
+use super::variety::is_register_or_append;
 use crate::{Encryption, Plan};
 
 const KEY: [u8; 32] = *b"keyquake state   ________ plan 1";
@@ -83,7 +84,7 @@ impl<'a> LoadChanges<'a> {
 
     /// Runs the first suitable workload as fast as the store allows.
     pub fn saturate(&mut self, suits: fn(&WorkloadOptions) -> bool) {
-        if self.options.rate.is_none() {
+        if self.options.rate.is_none() && !self.options.is_light {
             saturate(self.plan, suits);
         }
     }
@@ -144,9 +145,4 @@ fn saturate(plan: &mut Plan, suits: fn(&WorkloadOptions) -> bool) {
             other.load = Load::Steady;
         }
     }
-}
-
-/// Checks whether a workload writes small values to registers or lists.
-pub fn is_register_or_append(workload: &WorkloadOptions) -> bool {
-    [&REGISTER, &APPEND].contains(&workload.name) && !workload.large_values
 }

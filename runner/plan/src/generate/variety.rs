@@ -200,3 +200,8 @@ pub fn workloads(
     }
     chosen
 }
+
+/// Checks whether a workload writes small values to registers or lists.
+pub fn is_register_or_append(workload: &WorkloadOptions) -> bool {
+    [&REGISTER, &APPEND].contains(&workload.name) && !workload.large_values
+}

@@ -12,6 +12,7 @@ pub static DEPOSED_LEADERS: TrialKind = TrialKind {
     about: "One leader after another is paused or partitioned, under a light load over every protocol",
     share: |store| if store.reports_leader { 1 } else { 0 },
     is_in_gates: false,
+    keeps_load: true,
     prefers: Preferences::of_size(ClusterSize::Tolerant),
     faults: &[|kind| kind == &PAUSE, |kind| kind == &PARTITION_ONE],
     other_faults: OtherFaults::None,

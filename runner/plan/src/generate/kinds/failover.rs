@@ -5,14 +5,16 @@ use keyquake_nemesis::DISK_SLOW;
 use crate::generate::draft::Draft;
 use crate::generate::episodes::Pattern;
 use crate::generate::kind::{ClusterSize, OtherFaults, Preferences, TrialKind};
-use crate::generate::state::{LoadChanges, is_register_or_append};
+use crate::generate::state::LoadChanges;
 use crate::generate::swarm::Swarm;
 use crate::generate::variety::WorkloadSet;
+use crate::generate::variety::is_register_or_append;
 
 pub static FAILOVER: TrialKind = TrialKind {
     name: "failover",
     about: "Failovers under full load: the leader is stopped or isolated, or its disk hangs",
     share: |_| 1,
+    keeps_load: true,
     prefers: Preferences::of_size(ClusterSize::Tolerant),
     faults: &[|kind| kind.isolates.is_some(), |kind| kind == &DISK_SLOW],
     other_faults: OtherFaults::Untried,

@@ -7,6 +7,7 @@ pub static GROUP_FAULTS: TrialKind = TrialKind {
     name: "group-faults",
     about: "Any faults, in several Raft groups",
     share: |store| if store.has_raft_groups { 2 } else { 0 },
+    keeps_load: true,
     prefers: Preferences {
         has_groups: true,
         ..Preferences::NONE

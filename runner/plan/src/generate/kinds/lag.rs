@@ -5,14 +5,16 @@ use keyquake_nemesis::{PAUSE, PlannedFault, Target};
 
 use crate::generate::draft::Draft;
 use crate::generate::kind::{ClusterSize, OtherFaults, Preferences, Snapshots, TrialKind};
-use crate::generate::state::{LoadChanges, is_register_or_append};
+use crate::generate::state::LoadChanges;
 use crate::generate::swarm::Swarm;
 use crate::generate::variety::WorkloadSet;
+use crate::generate::variety::is_register_or_append;
 
 pub static LAG: TrialKind = TrialKind {
     name: "lag",
     about: "A follower that is paused for 18 s under every workload, so that it may need a snapshot",
     share: |_| 1,
+    keeps_load: true,
     prefers: Preferences {
         size: ClusterSize::Tolerant,
         snapshots: Snapshots::Frequent,

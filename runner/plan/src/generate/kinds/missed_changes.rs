@@ -11,8 +11,9 @@ use crate::generate::draft::Draft;
 use crate::generate::kind::{ClusterSize, OtherFaults, Preferences, TrialKind};
 use crate::generate::operator::spares;
 use crate::generate::script::TrialScript;
-use crate::generate::state::{LoadChanges, is_register_or_append};
+use crate::generate::state::LoadChanges;
 use crate::generate::variety::WorkloadSet;
+use crate::generate::variety::is_register_or_append;
 
 pub static MISSED_CHANGES: TrialKind = TrialKind {
     name: "missed-changes",
@@ -25,6 +26,7 @@ pub static MISSED_CHANGES: TrialKind = TrialKind {
         }
     },
     is_in_gates: false,
+    keeps_load: true,
     prefers: Preferences::of_size(ClusterSize::Tolerant),
     has_steps: |_| true,
     faults: &[

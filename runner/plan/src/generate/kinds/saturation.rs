@@ -13,6 +13,7 @@ pub static SATURATION: TrialKind = TrialKind {
     about: "Any one workload at 5,000 operations per second. A store file's tasks run once per second between faults",
     share: |store| if store.tasks().is_empty() { 1 } else { 2 },
     is_in_gates: false,
+    keeps_load: true,
     prefers: Preferences::of_size(ClusterSize::Tolerant),
     has_steps: |store| store.maintenance.is_some(),
     schedule,

@@ -14,6 +14,7 @@ pub static STANDALONE_KILLS: TrialKind = TrialKind {
     name: "standalone-kills",
     about: "Kills and clean restarts of a single node, after writes that include the largest values",
     share: |_| 1,
+    keeps_load: true,
     prefers: Preferences::of_size(ClusterSize::Single),
     faults: &[|kind| kind == &KILL, |kind| kind == &RESTART],
     other_faults: OtherFaults::Untried,

@@ -14,6 +14,7 @@ pub static TORN_WRITES: TrialKind = TrialKind {
     about: "Power losses just before a node syncs a log record that spans several pages",
     share: |store| if store.raft_log.file.is_some() { 1 } else { 0 },
     is_in_gates: false,
+    keeps_load: true,
     prefers: Preferences::of_size(ClusterSize::Tolerant),
     faults: &[|kind| kind == &POWER_LOSS, |kind| kind == &PAUSE],
     other_faults: OtherFaults::None,

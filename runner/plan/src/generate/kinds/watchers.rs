@@ -20,6 +20,7 @@ pub static WATCHERS: TrialKind = TrialKind {
         }
     },
     is_in_gates: false,
+    keeps_load: true,
     prefers: Preferences::of_size(ClusterSize::Tolerant),
     has_steps: |_| true,
     faults: &[|kind| kind.isolates.is_some()],
