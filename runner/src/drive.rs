@@ -195,7 +195,9 @@ async fn phases(
     repair(environment, &running).await?;
     // Move all Raft group leaders to one node, because a store may otherwise reject the final reads. A timeout is
     // ignored, since the reads themselves reveal a group that has no leader.
-    running.place_leaders(Leaders::Together).await;
+    if early.lost_majority.get().is_none() {
+        running.place_leaders(Leaders::Together).await;
+    }
     running.recorder.phase(Phase::Final)?;
     let reads = keyquake_workloads::final_reads(&setup, &summary, read_within).await?;
     if !reads.keys_unread.is_empty() {

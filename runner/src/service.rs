@@ -25,7 +25,8 @@ const READ: Action = Action::Read {
     value: None,
 };
 
-/// Returns whether each member serves clients, keyed by node name. Reads are retried until the deadline `until`.
+/// Returns whether each member serves clients, keyed by node name. Reads are retried until the deadline `until`. If too
+/// few voters are up, only the members that have exited are listed, because nothing restarts them any more.
 pub async fn services(
     running: &RunningCluster,
     members: &[u16],
@@ -33,8 +34,15 @@ pub async fn services(
 ) -> BTreeMap<String, MemberService> {
     let canary = Canary::of_seed(running.plan.seed);
     let connect = running.system.connect(&running.specs, canary);
+    let nodes = running.specs.iter().map(|spec| spec.index);
+    let voters = running.rollout.voters(&Vec::from_iter(
+        nodes.filter(|node| !running.rollout.is_outside(*node)),
+    ));
+    let is_up = |node: &&u16| running.cluster.liveness(**node).is_up();
+    let has_quorum = || voters.iter().filter(is_up).count() * 2 > voters.len();
+    let may_retry = || Instant::now() < until && has_quorum();
     let queries = members.iter().map(|&member| {
-        let connect = &*connect;
+        let (connect, has_quorum, may_retry) = (&*connect, &has_quorum, &may_retry);
         async move {
             let exit_description = match running.cluster.status(member) {
                 NodeStatus::Running { .. } => None,
@@ -43,9 +51,12 @@ pub async fn services(
                 NodeStatus::Paused { .. } | NodeStatus::NeverStarted => return None,
             };
             let mut protocols = match exit_description {
-                None => protocols(connect, &running.plan, member, until).await,
+                None => protocols(connect, &running.plan, member, may_retry).await,
                 Some(_) => BTreeMap::new(),
             };
+            if exit_description.is_none() && !has_quorum() {
+                return None;
+            }
             // Also run the node's readiness check if a store file defines the store. The reads alone are not enough,
             // because other nodes may respond on behalf of a node that is not ready.
             if running.operator.is_none()
@@ -81,7 +92,7 @@ async fn protocols(
     connect: &dyn Connect,
     plan: &Plan,
     node: u16,
-    until: Instant,
+    may_retry: &impl Fn() -> bool,
 ) -> BTreeMap<String, Option<String>> {
     let is_used = |protocol| plan.workloads.iter().any(|one| one.protocol == protocol);
     // Tables and buckets exist only if a workload created them. Skip the protocols that need them, unless the plan uses
@@ -91,18 +102,18 @@ async fn protocols(
             && (matches!(protocol, Protocol::Grpc | Protocol::Resp) || is_used(protocol))
     });
     let probes = protocols.map(|protocol| async move {
-        let result = read_error(connect, protocol, node, until).await;
+        let result = read_error(connect, protocol, node, may_retry).await;
         (protocol.to_string(), result)
     });
     join_all(probes).await.into_iter().collect()
 }
 
-/// Retries a read until it succeeds. Returns the last error if the deadline passes first.
+/// Retries a read until it succeeds. Returns the last error once it must give up.
 async fn read_error(
     connect: &dyn Connect,
     protocol: Protocol,
     node: u16,
-    until: Instant,
+    may_retry: &impl Fn() -> bool,
 ) -> Option<String> {
     let mut last_error = None;
     loop {
@@ -113,7 +124,7 @@ async fn read_error(
             // Keep an earlier error, which says more than a timeout does.
             Err(_) => {}
         }
-        if Instant::now() >= until {
+        if !may_retry() {
             return last_error
                 .or_else(|| Some(format!("no response within {} s", READ_TIMEOUT.as_secs())));
         }

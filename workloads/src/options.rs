@@ -124,6 +124,9 @@ impl WorkloadOptions {
                 "at most the number of clients",
             );
         }
+        if !(1..=100).contains(&self.batch) {
+            return bad("batch", self.batch.to_string(), "1 to 100");
+        }
         if self.readers > 100 {
             return bad("readers", self.readers.to_string(), "0 to 100");
         }
@@ -184,6 +187,7 @@ struct OptionsText {
     large_values: Option<bool>,
     longest_value: Option<u64>,
     quitters: Option<u32>,
+    batch: Option<u32>,
     extra_watchers: Option<bool>,
     slow_watcher: Option<bool>,
     appends_per_key: Option<u32>,
@@ -246,6 +250,7 @@ impl TryFrom<OptionsText> for WorkloadOptions {
             large_values: text.large_values.unwrap_or(default.large_values),
             longest_value: text.longest_value.unwrap_or(default.longest_value),
             quitters: text.quitters.unwrap_or(default.quitters),
+            batch: text.batch.unwrap_or(default.batch),
             extra_watchers: text.extra_watchers.unwrap_or(default.extra_watchers),
             slow_watcher: text.slow_watcher.unwrap_or(default.slow_watcher),
             appends_per_key: text.appends_per_key.unwrap_or(default.appends_per_key),
@@ -278,6 +283,7 @@ impl From<WorkloadOptions> for OptionsText {
             longest_value: (options.longest_value != LENGTH_USUAL_MAX)
                 .then_some(options.longest_value),
             quitters: (options.quitters > 0).then_some(options.quitters),
+            batch: (options.batch > 1).then_some(options.batch),
             extra_watchers: options.extra_watchers.then_some(true),
             slow_watcher: options.slow_watcher.then_some(true),
             appends_per_key: has(APPENDS_PER_KEY).then_some(options.appends_per_key),

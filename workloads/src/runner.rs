@@ -413,6 +413,9 @@ impl Driver {
 
 /// The times at which operations are due. They follow a Poisson process, which models many independent users.
 struct Arrivals {
+    batch: u64,
+    /// The number of arrivals so far.
+    count: u64,
     start: Instant,
     total_duration: Duration,
     due: Instant,
@@ -434,15 +437,22 @@ impl Arrivals {
             due: start,
             mean_s: 1.0 / options.rate,
             load: options.load,
+            batch: u64::from(options.batch),
+            count: 0,
             rng,
         }
     }
 
     fn advance(&mut self) {
+        self.count += 1;
+        if !self.count.is_multiple_of(self.batch) {
+            return;
+        }
         // Sample from (0, 1], so that the logarithm is finite.
         let uniform = ((self.rng.next_u64() >> 11) + 1) as f64 / (1u64 << 53) as f64;
         let share = self.load.share(self.due - self.start, self.total_duration);
-        self.due += Duration::from_secs_f64(-uniform.ln() * self.mean_s / share);
+        self.due +=
+            Duration::from_secs_f64(-uniform.ln() * self.mean_s * self.batch as f64 / share);
         self.due += self
             .load
             .quiet_for(self.due - self.start, self.total_duration);
@@ -456,14 +466,28 @@ mod tests {
 
     #[test]
     fn arrivals_match_requested_rate() {
-        let start = Instant::now();
-        let options = WorkloadOptions::of(&REGISTER);
-        let rng = stream(3, 0, Purpose::Arrivals);
-        let mut arrivals = Arrivals::new(start, Duration::from_secs(100), &options, rng);
-        for _ in 0..30_000 {
-            arrivals.advance();
+        for batch in [1, 4] {
+            let (start, options) = (
+                Instant::now(),
+                WorkloadOptions {
+                    batch,
+                    ..WorkloadOptions::of(&REGISTER)
+                },
+            );
+            let rng = stream(3, 0, Purpose::Arrivals);
+            let mut arrivals = Arrivals::new(start, Duration::from_secs(100), &options, rng);
+            let mut times = Vec::from_iter((0..30_000).map(|_| {
+                arrivals.advance();
+                arrivals.due
+            }));
+            let took_s = (arrivals.due - start).as_secs_f64();
+            assert!((97.0..103.0).contains(&took_s), "30,000 at 300/s: {took_s}");
+            times.dedup();
+            assert!(
+                times.len().abs_diff(30_000 / batch as usize) <= 2,
+                "{}",
+                times.len()
+            );
         }
-        let took_s = (arrivals.due - start).as_secs_f64();
-        assert!((98.0..102.0).contains(&took_s), "30,000 at 300/s: {took_s}");
     }
 }

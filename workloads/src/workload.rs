@@ -239,6 +239,8 @@ pub struct WorkloadOptions {
     pub longest_value: u64,
     /// The number of concurrent connections that send a read and disconnect before the response.
     pub quitters: u32,
+    /// The number of operations that arrive together. At a low rate, operations would otherwise rarely overlap.
+    pub batch: u32,
     /// Whether to add watchers that test deletions, start revisions, slow reads, progress notifications and
     /// compaction. Only for `watch`.
     pub extra_watchers: bool,
@@ -270,6 +272,7 @@ impl WorkloadOptions {
             large_values: false,
             longest_value: LENGTH_USUAL_MAX,
             quitters: 0,
+            batch: 1,
             extra_watchers: false,
             slow_watcher: false,
             appends_per_key: 64,

@@ -22,7 +22,9 @@ const AIMED_EVERY: usize = 3;
 const URGENT_ATTEMPTS: usize = 3;
 
 /// Of the trials that need no particular load, one in this many has the full one, because races need it.
-const FULL_LOAD_EVERY: usize = 8;
+const FULL_LOAD_EVERY: usize = 16;
+/// A campaign's shares are of CPU time, of which a trial with the full load needs this many times as much.
+const FULL_LOAD_COST: f64 = 3.0;
 
 /// What the next trial should do.
 pub(super) struct Assignment {
@@ -89,7 +91,7 @@ impl Agenda {
 
     /// Returns the next trial of a gate, whose plans must not depend on the results of earlier trials.
     pub fn next_for_gate(&mut self, rng: &mut SeededRng) -> Assignment {
-        let kind = self.furthest_behind(rng, |kind| kind.is_in_gates);
+        let kind = self.furthest_behind(rng, |kind| kind.is_in_gates.then_some(1.0));
         self.start(kind);
         Assignment {
             kind,
@@ -121,7 +123,9 @@ impl Agenda {
             Some(&first) if (started + 1).is_multiple_of(AIMED_EVERY) => {
                 self.goals[first].situation.kind
             }
-            _ => self.furthest_behind(rng, |_| true),
+            _ => self.furthest_behind(rng, |kind| {
+                Some(if kind.keeps_load { FULL_LOAD_COST } else { 1.0 })
+            }),
         };
         self.start(kind);
         order.retain(|&index| self.goals[index].situation.kind == kind);
@@ -180,21 +184,21 @@ impl Agenda {
     }
 
     /// Returns the kind that is furthest behind its share, by the Sainte-Laguë method. Unlike a random order, this gives
-    /// even a short campaign the kinds with the largest shares.
+    /// even a short campaign the kinds with the largest shares. A kind without a `cost` is excluded.
     fn furthest_behind(
         &self,
         rng: &mut SeededRng,
-        is_allowed: fn(&TrialKind) -> bool,
+        cost: fn(&TrialKind) -> Option<f64>,
     ) -> &'static TrialKind {
-        let due = |(kind, share): &(&TrialKind, usize)| {
-            (self.counts(kind).started as f64 + 0.5) / *share as f64
+        let due = |(kind, share): (&'static TrialKind, usize)| {
+            Some((
+                kind,
+                (self.counts(kind).started as f64 + 0.5) * cost(kind)? / share as f64,
+            ))
         };
-        let kinds = rng
-            .shuffled(&self.shares)
-            .into_iter()
-            .filter(|(kind, _)| is_allowed(kind));
+        let kinds = rng.shuffled(&self.shares).into_iter().filter_map(due);
         let (kind, _) = kinds
-            .min_by(|one, other| due(one).total_cmp(&due(other)))
+            .min_by(|(_, one), (_, other)| one.total_cmp(other))
             .expect("some kinds apply to every store");
         kind
     }
@@ -233,7 +237,7 @@ mod tests {
             let has = |part: &[Assignment], kind| part.iter().any(|one| one.kind == kind);
             for &kind in KINDS {
                 assert_eq!(
-                    has(&all[..40], kind),
+                    has(&all[..if kind.keeps_load { 100 } else { 40 }], kind),
                     (kind.share)(&store) > 0,
                     "{name}: {}",
                     kind.name

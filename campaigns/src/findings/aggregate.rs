@@ -153,6 +153,7 @@ impl TrialTotals {
             needs,
             cause: elect(&example.signature, &classes, &store.causes),
             occurrence: example.clone(),
+            is_substitute: self.classes.of(sighting).trial != **shortest,
             trials: shown.iter().map(|(id, ..)| (*id).clone()).collect(),
             count: shown.len(),
             rate: shown.len() as f64 / could_show.max(shown.len()) as f64,

@@ -50,6 +50,10 @@ pub struct ResultsLedger {
     pub others: BTreeSet<PathBuf>,
     /// The signatures in outdated records that have been replaced.
     pub replaced: BTreeSet<Signature>,
+    /// The modification time of each entry when it was last examined, so that an unreadable run is read once.
+    examined: BTreeMap<String, Option<i64>>,
+    /// Whether the totals include the ledger of an earlier version, if there is one.
+    has_old: bool,
 }
 
 /// How [`ResultsLedger::catch_up`] treats the results directory.
@@ -87,6 +91,8 @@ impl ResultsLedger {
                 .unwrap_or_default(),
             others: BTreeSet::new(),
             replaced: BTreeSet::new(),
+            examined: BTreeMap::new(),
+            has_old: false,
         }
     }
 
@@ -123,7 +129,9 @@ impl ResultsLedger {
     }
 
     pub(super) fn load_occurrence(&self, finding: &mut TrackedFinding) {
-        if let Some(trial) = self.record(&finding.shortest) {
+        if finding.is_substitute
+            && let Some(trial) = self.record(&finding.shortest)
+        {
             finding.load_occurrence(&trial);
         }
     }
@@ -143,11 +151,8 @@ impl ResultsLedger {
         RunDir::open(&self.results.join(id))
     }
 
-    /// Archives and adds records that started in one hour.
-    pub(super) fn add(&mut self, hour: &str, trials: &[&TrialRecord]) -> anyhow::Result<()> {
-        trials
-            .iter()
-            .for_each(|trial| self.stored.totals.add(trial));
+    /// Archives records that started in one hour.
+    pub(super) fn archive(&mut self, hour: &str, trials: &[&TrialRecord]) -> anyhow::Result<()> {
         let size = RecordArchive::of(&self.results).append(hour, trials)?;
         self.stored.archived.insert(hour.to_owned(), size);
         Ok(())
@@ -165,19 +170,29 @@ impl ResultsLedger {
     /// Reads what has changed, and returns whether anything has. Totals cannot be subtracted, so they are rebuilt if a
     /// record has changed, as after `keyquake check --save`.
     pub fn catch_up(&mut self, access: LedgerAccess<'_>) -> anyhow::Result<bool> {
-        let (archive, mut old) = (
-            RecordArchive::of(&self.results),
-            OldLedger::read(&self.results, WORK_DIR),
-        );
-        let (mut pending, mut is_changed) = self.changed_runs()?;
+        let archive = RecordArchive::of(&self.results);
         let sizes = archive.sizes();
+        if self
+            .stored
+            .archived
+            .keys()
+            .any(|hour| !sizes.contains_key(hour))
+        {
+            self.clear();
+        }
+        let mut old = (!std::mem::replace(&mut self.has_old, true))
+            .then(|| OldLedger::read(&self.results, WORK_DIR));
+        let (mut pending, mut is_changed) = self.changed_runs()?;
         for (hour, _) in sizes
             .iter()
             .filter(|(hour, size)| self.stored.archived.get(*hour) != Some(size))
         {
             pending.entry(hour.clone()).or_default();
         }
-        for record in std::mem::take(&mut old.records).into_values() {
+        for record in old
+            .iter_mut()
+            .flat_map(|old| std::mem::take(&mut old.records).into_values())
+        {
             pending
                 .entry(hour(&record.id))
                 .or_default()
@@ -216,16 +231,16 @@ impl ResultsLedger {
                         .filter(|one| before.get(&one.id) != Some(&fingerprint(one))),
                 );
                 if !new.is_empty() {
-                    self.add(&hour, &new)?;
+                    self.archive(&hour, &new)?;
                 }
             }
             is_changed |= !records.is_empty();
             if !self.update_rows(&records, usages) {
-                self.stored = StoredLedger::default();
+                self.clear();
                 return self.catch_up(access);
             }
         }
-        if let LedgerAccess::Write = access {
+        if let (LedgerAccess::Write, Some(old)) = (access, old) {
             old.retire()?;
         }
         let (rows, results) = (&self.stored.totals.rows, &self.results);
@@ -235,6 +250,10 @@ impl ResultsLedger {
         };
         self.others.retain(|path| !is_run(path));
         Ok(is_changed)
+    }
+
+    fn clear(&mut self) {
+        (self.stored, self.examined, self.has_old) = Default::default();
     }
 
     /// Lists the results directory. Returns the runs that are new or were modified, and whether any were removed.
@@ -256,6 +275,7 @@ impl ResultsLedger {
         }
         let mut pending: BTreeMap<String, PendingHour> = BTreeMap::new();
         self.others.clear();
+        self.examined.retain(|name, _| names.contains(name));
         for name in names {
             let (path, row) = (
                 self.results.join(&name),
@@ -267,7 +287,10 @@ impl ResultsLedger {
             }) {
                 continue;
             }
-            if let Some(run) = RunDir::open(&path) {
+            let now = modified(&path);
+            if self.examined.insert(name.clone(), now) != Some(now)
+                && let Some(run) = RunDir::open(&path)
+            {
                 pending.entry(hour(&name)).or_default().runs.push(run);
             }
             self.others.insert(path);

@@ -16,8 +16,9 @@ const LASTING_OUTAGE: [Anomaly; 2] = [Anomaly::Unavailable, Anomaly::MemberUnser
 /// The occurrences of a finding that differ only in their damage, their consequences and their text.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct OccurrenceClass {
-    /// The occurrence with the shortest plan, without its consequences.
+    /// The occurrence with the shortest plan, and the ID of its trial.
     pub example: FindingOccurrence,
+    pub trial: String,
     pub plan: PlanSize,
     pub vote: CauseVote,
     pub needs_isolation: bool,
@@ -79,15 +80,12 @@ impl OccurrenceClasses {
                 && (&example.earlier, example.circumstances())
                     == (&one.earlier, one.circumstances())
         };
-        let example = || FindingOccurrence {
-            behind: Vec::new(),
-            ..one.clone()
-        };
         let plan = PlanSize::of(trial);
         let index = indexes.iter().copied().find(is_own).unwrap_or_else(|| {
             indexes.push(self.all.len());
             self.all.push(OccurrenceClass {
-                example: example(),
+                example: one.clone(),
+                trial: trial.id.clone(),
                 plan,
                 vote,
                 needs_isolation,
@@ -99,7 +97,7 @@ impl OccurrenceClasses {
         let class = &mut self.all[index];
         class.features = class.features.intersection(&trial.features);
         if plan < class.plan {
-            (class.example, class.plan) = (example(), plan);
+            (class.example, class.trial, class.plan) = (one.clone(), trial.id.clone(), plan);
         }
         Sighting {
             class: index,

@@ -14,6 +14,7 @@ use keyquake_trials::work_dir::WorkDir;
 use keyquake_trials::{TrialOrigin, TrialRecord};
 
 use super::catch_up::{LedgerAccess, ResultsLedger, WORK_DIR};
+use super::totals::fingerprint;
 
 /// The ledger is saved after this many trials. Readers add the others from their records.
 const SAVE_EVERY: usize = 50;
@@ -54,9 +55,11 @@ impl TrialStore {
         {
             hours.entry(hour(&trial.id)).or_default().push(trial);
         }
-        hours
-            .iter()
-            .try_for_each(|(hour, trials)| self.ledger.add(hour, trials))
+        for (hour, trials) in hours {
+            self.ledger.archive(&hour, &trials)?;
+            trials.iter().for_each(|trial| self.totals_mut().add(trial));
+        }
+        Ok(())
     }
 
     /// Adds a trial whose run has been moved to the results directory.
@@ -110,16 +113,23 @@ pub fn replace_verdict(run: StoredRun) -> anyhow::Result<JudgedRun> {
     Ok(run)
 }
 
-/// Archives the record of a run that is about to be deleted, unless the user started it outside of any campaign's
-/// directory. `ledger` must have been read from the run's results directory.
+/// Archives the record of a run that is about to be deleted, unless the user started it in a directory without
+/// campaigns. `ledger` must have been read from the run's results directory.
 pub fn archive_before_deletion(ledger: &ResultsLedger, run: &RunDir) -> anyhow::Result<()> {
-    let is_tracked = |trial: &TrialRecord| {
-        trial.note.origin != TrialOrigin::User || ledger.results.join(WORK_DIR).exists()
-    };
-    let Some(trial) = ledger.record(run.id()).filter(is_tracked) else {
-        return Ok(());
-    };
-    RecordArchive::of(&ledger.results)
-        .append(&hour(run.id()), &[&trial])
-        .map(drop)
+    let totals = ledger.totals();
+    let row = totals.rows.get(run.id());
+    let row = row.filter(|row| {
+        totals.key(row).origin != TrialOrigin::User || ledger.results.join(WORK_DIR).exists()
+    });
+    // The record differs if the ledger of an earlier version has a more complete one.
+    match row.and_then(|row| {
+        ledger
+            .record(run.id())
+            .filter(|trial| fingerprint(trial) == row.fingerprint)
+    }) {
+        Some(trial) => RecordArchive::of(&ledger.results)
+            .append(&hour(run.id()), &[&trial])
+            .map(drop),
+        None => Ok(()),
+    }
 }

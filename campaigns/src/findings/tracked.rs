@@ -49,6 +49,9 @@ pub struct TrackedFinding {
     /// The finding as it occurred in the trial with the shortest plan.
     #[serde(rename = "sighting")]
     pub occurrence: FindingOccurrence,
+    /// Whether `occurrence` is still a similar one from another trial, because the ledger has only one per class.
+    #[serde(skip)]
+    pub(super) is_substitute: bool,
     /// The IDs of the trials that show the finding, oldest first. The summary of a campaign lists only its own.
     pub trials: Vec<String>,
     /// The number of all trials that show the finding.

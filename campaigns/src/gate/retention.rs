@@ -22,7 +22,7 @@ pub fn free_space(
     known: &KnownFindings,
     report: &GateReport,
 ) -> anyhow::Result<()> {
-    // A running campaign limits the directory itself.
+    // While a campaign is running, this is left to the next gate or campaign.
     let Ok(lock) = WorkDir::open(results, WORK_DIR, "campaign") else {
         return Ok(());
     };

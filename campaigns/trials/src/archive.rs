@@ -8,7 +8,7 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use keyquake_results::write_atomically;
 use rayon::prelude::*;
 
@@ -53,7 +53,12 @@ impl RecordArchive {
     /// Returns the records of one hour by ID.
     pub fn read(&self, hour: &str) -> anyhow::Result<BTreeMap<String, TrialRecord>> {
         let path = self.path(hour);
-        let failed = || format!("failed to read the trial records in {}", path.display());
+        let failed = || {
+            format!(
+                "failed to read the trial records in {}; restore or delete this file",
+                path.display()
+            )
+        };
         let text =
             String::from_utf8(decompress(&path).with_context(failed)?).with_context(failed)?;
         let records: Result<Vec<TrialRecord>, _> =
@@ -75,6 +80,11 @@ impl RecordArchive {
                     .filter(|one| ids.contains(&*one.id)),
             );
         }
+        ensure!(
+            all.len() == ids.len(),
+            "some trial records are missing from {}; delete .campaign next to it, and run the command again",
+            self.dir.display()
+        );
         Ok(all)
     }
 

@@ -195,7 +195,7 @@ fn workloads(
         if named.is_empty() {
             chosen = light::select(&chosen, seed, set);
         }
-        light::slow_down(&mut chosen);
+        light::slow_down(&mut chosen, time);
     }
     // With megabyte-sized values, a load that ramps up would slow down any store, so use a steady load instead.
     let has_large = chosen.iter().any(|options| options.large_values);

@@ -1,18 +1,23 @@
 //! The light load of trials that aim at keys, restarts and membership. Nodes spend most of their CPU time on requests,
 //! and these bugs need only a few, so more such trials can run at once.
 
+use std::time::Duration;
+
 use keyquake_nemesis::SeededRng;
 use keyquake_workloads::{EXPIRY, WorkloadOptions};
 
 use super::variety::{WorkloadSet, is_register_or_append};
 
 const KEY: [u8; 32] = *b"keyquake light   ________ plan 1";
-/// A light load has about this fraction of the usual requests.
-pub const LIGHT_DIVISOR: u64 = 8;
-/// The operations per second of all default workloads together.
-const RATE: f64 = 60.0;
-/// With more workloads, each would have too few concurrent operations for a verdict.
-const WORKLOADS: usize = 3;
+/// A light load divides the snapshot interval by this, so that a trial still has snapshots.
+pub const LIGHT_DIVISOR: u64 = 12;
+const WORKLOADS: usize = 2;
+/// The operations per second of each workload, unless it needs more to reach [`OPERATIONS`], which leave a margin for a
+/// verdict.
+const RATE: f64 = 10.0;
+const OPERATIONS: f64 = 400.0;
+/// Operations that arrive together conflict, and share the cost of a round of consensus.
+const BATCH: u32 = 4;
 
 /// Keeps a few of the default workloads. One of them writes values that stay on disk.
 pub fn select(workloads: &[WorkloadOptions], seed: u64, set: WorkloadSet) -> Vec<WorkloadOptions> {
@@ -26,9 +31,9 @@ pub fn select(workloads: &[WorkloadOptions], seed: u64, set: WorkloadSet) -> Vec
     all
 }
 
-pub fn slow_down(workloads: &mut [WorkloadOptions]) {
-    let rate = RATE / workloads.len().min(WORKLOADS) as f64;
-    workloads
-        .iter_mut()
-        .for_each(|one| one.rate = one.rate.min(rate));
+pub fn slow_down(workloads: &mut [WorkloadOptions], time: Duration) {
+    let rate = (OPERATIONS / time.as_secs_f64()).ceil().max(RATE);
+    for one in workloads.iter_mut().filter(|one| one.rate > rate) {
+        (one.rate, one.batch) = (rate, BATCH.min(one.clients));
+    }
 }

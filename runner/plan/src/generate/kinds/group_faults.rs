@@ -1,6 +1,6 @@
 //! Trials with random faults in several Raft groups.
 
-use crate::generate::kind::{Preferences, TrialKind};
+use crate::generate::kind::{ClusterSize, Preferences, TrialKind};
 use crate::generate::swarm::Swarm;
 
 pub static GROUP_FAULTS: TrialKind = TrialKind {
@@ -10,6 +10,7 @@ pub static GROUP_FAULTS: TrialKind = TrialKind {
     keeps_load: true,
     prefers: Preferences {
         has_groups: true,
+        size: ClusterSize::Tolerant,
         ..Preferences::NONE
     },
     // All default workloads run, because only some of them have transactions across groups.
