@@ -120,7 +120,7 @@ impl Avoidance {
         if trigger.contains(&Condition::Snapshots)
             && !needs
                 .iter()
-                .any(|need| matches!(need, Need::Snapshots | Need::Compactions))
+                .any(|need| matches!(need, Need::SnapshotInstalls | Need::Compactions))
             && combine.snapshot_every.is_empty()
         {
             options.cluster.snapshot_every = Some(NO_SNAPSHOTS);

@@ -90,7 +90,7 @@ fn narrow(combine: &mut Combine, need: Need, system: SystemName) -> Result<(), S
             )
         }
         Need::Rollout | Need::Tasks => has_steps(combine),
-        Need::Members => has_steps(combine).and(keep_one_group(combine)),
+        Need::MemberChanges => has_steps(combine).and(keep_one_group(combine)),
         Need::Lifecycle => {
             has_steps(combine)?;
             *combine = for_lifecycle(combine).ok_or("release 9 with keys")?;
@@ -105,7 +105,7 @@ fn narrow(combine: &mut Combine, need: Need, system: SystemName) -> Result<(), S
             )?;
             has_fault(combine, |kind| kind.needs_kms, "kms")
         }
-        Need::Snapshots | Need::Compactions => {
+        Need::SnapshotInstalls | Need::Compactions => {
             if keyquake_systems::facts(system).takes_snapshots && combine.snapshot_every.is_empty()
             {
                 combine.snapshot_every = FREQUENT_SNAPSHOTS.to_vec();

@@ -6,7 +6,7 @@ use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::{Consequence, Judgement, RootCause, Violation};
 
 use crate::context::FindingContext;
-use crate::defects::{Cause, Defect, Group, causes, keyless, scopes, violations};
+use crate::defects::{Cause, Defect, DefectGroup, causes, keyless, scopes, violations};
 use crate::occurrence::FindingOccurrence;
 use crate::signature::Signature;
 use crate::text::shortened;
@@ -46,7 +46,7 @@ pub fn startup_exit(
         said: log_line.map(str::to_owned),
         ..Violation::default()
     };
-    let group = Group {
+    let group = DefectGroup {
         first: Defect::of(Invariant::RolRestart.as_str(), &violation, context),
         others: Vec::new(),
     };
@@ -54,7 +54,7 @@ pub fn startup_exit(
 }
 
 fn occurrence(
-    group: &Group<'_>,
+    group: &DefectGroup<'_>,
     context: &FindingContext,
     earlier: &EarlierNaming<'_>,
 ) -> FindingOccurrence {

@@ -144,18 +144,18 @@ impl<'a> Defect<'a> {
 
 /// The findings that have the same name. The first one represents the group.
 #[derive(Clone)]
-pub(crate) struct Group<'a> {
+pub(crate) struct DefectGroup<'a> {
     pub first: Defect<'a>,
     pub others: Vec<Defect<'a>>,
 }
 
-impl Group<'_> {
+impl DefectGroup<'_> {
     pub fn all(&self) -> impl Iterator<Item = &Defect<'_>> {
         std::iter::once(&self.first).chain(&self.others)
     }
 
     /// Returns whether `other` explains every finding of this group. If one remains, it may be a different bug.
-    fn follows_from(&self, other: &Group<'_>, context: &FindingContext) -> bool {
+    fn follows_from(&self, other: &DefectGroup<'_>, context: &FindingContext) -> bool {
         // Data loss and exposed secrets are too severe to be listed as a consequence, unless the cause has the same
         // severity.
         let severity = self.first.name.severity;
@@ -193,8 +193,8 @@ impl Group<'_> {
 
 /// A defect that no other defect explains, and its consequences.
 pub(crate) struct Cause<'a> {
-    pub root: Group<'a>,
-    pub consequences: Vec<Group<'a>>,
+    pub root: DefectGroup<'a>,
+    pub consequences: Vec<DefectGroup<'a>>,
 }
 
 /// Groups the findings of a run by cause. Verdicts, reports, the ledger and the gate all use this grouping.
@@ -213,14 +213,14 @@ pub(crate) fn causes<'a>(judgement: &'a Judgement, context: &FindingContext) -> 
     keyless::unify(&mut defects, context);
     defects.iter_mut().for_each(catch_alls::narrow);
     defects.sort_by_key(|one| (one.name.kind, one.is_symptom, one.time_ns()));
-    let mut groups: Vec<Group<'_>> = Vec::new();
+    let mut groups: Vec<DefectGroup<'_>> = Vec::new();
     for defect in defects {
         match groups
             .iter_mut()
             .find(|group| group.first.name.signature == defect.name.signature)
         {
             Some(group) => group.others.push(defect),
-            None => groups.push(Group {
+            None => groups.push(DefectGroup {
                 first: defect,
                 others: Vec::new(),
             }),
@@ -233,7 +233,7 @@ pub(crate) fn causes<'a>(judgement: &'a Judgement, context: &FindingContext) -> 
         others.find(|other| follows(at, *other) && (*other < at || !follows(*other, at)))
     };
     let cause_of: Vec<Option<usize>> = (0..groups.len()).map(cause_of).collect();
-    let mut causes: BTreeMap<usize, Vec<Group<'_>>> = BTreeMap::new();
+    let mut causes: BTreeMap<usize, Vec<DefectGroup<'_>>> = BTreeMap::new();
     for (at, group) in groups.iter().enumerate() {
         let mut path = vec![at];
         while let Some(cause) = cause_of[path[path.len() - 1]] {
@@ -250,7 +250,7 @@ pub(crate) fn causes<'a>(judgement: &'a Judgement, context: &FindingContext) -> 
             grouped.push(group.clone());
         }
     }
-    let with = |(root, consequences): (usize, Vec<Group<'a>>)| Cause {
+    let with = |(root, consequences): (usize, Vec<DefectGroup<'a>>)| Cause {
         root: groups[root].clone(),
         consequences,
     };

@@ -28,12 +28,12 @@ pub enum Need {
     Kms,
     ReplicatedKeys,
     /// Frequent snapshots, whose installation keyquake can observe.
-    Snapshots,
+    SnapshotInstalls,
     /// Frequent log compactions, which keyquake can observe.
     Compactions,
     /// A log whose files keyquake knows.
     Log,
-    Members,
+    MemberChanges,
     Tasks,
     Groups,
     MixedBuilds,
@@ -52,11 +52,11 @@ impl Need {
             Need::Encrypted => store.has_encryption,
             Need::KeyChange(Call::RotateStorage) => store.rotates_keys(),
             Need::KeyChange(_) | Need::Rollout | Need::Lifecycle | Need::Kms => store.has_rollout,
-            Need::Snapshots => store.raft_log.shows_installs(),
+            Need::SnapshotInstalls => store.raft_log.shows_installs(),
             Need::Compactions => store.raft_log.shows_compactions(),
             Need::ReplicatedKeys => store.replicates_keys(),
             Need::Log => store.raft_log.file.is_some(),
-            Need::Members => store.changes_members(),
+            Need::MemberChanges => store.changes_members(),
             Need::Tasks => !store.tasks().is_empty(),
             Need::Groups => store.has_raft_groups,
             Need::Protocol(protocol) => store.capabilities(protocol) != Capabilities::NONE,

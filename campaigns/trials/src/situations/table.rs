@@ -11,8 +11,8 @@ use super::clients::ClientEvents;
 use super::cluster::{ClusterEvents, Role};
 use super::need::Need::{
     self, Absence, Compactions, Crash, Encrypted, Fault, Groups, Isolation, KeyChange, Kms,
-    Lifecycle, Log, Members, MixedBuilds, Replicas, ReplicatedKeys, Rollout, Snapshots, Tasks,
-    Transactions, Watches,
+    Lifecycle, Log, MemberChanges, MixedBuilds, Replicas, ReplicatedKeys, Rollout,
+    SnapshotInstalls, Tasks, Transactions, Watches,
 };
 use super::situation::{Situation, clients, cluster, row};
 
@@ -95,14 +95,20 @@ fn single_rows() -> Vec<Situation> {
         row(
             "catch-up-from-snapshot",
             "Node caught up from a snapshot",
-            &[Replicas, Snapshots, Absence],
+            &[Replicas, SnapshotInstalls, Absence],
             &kinds::MISSED_CHANGES,
             cluster(ClusterEvents::snapshot_installs),
         ),
         row(
             "keys-from-snapshot",
             "Node learned of a key change from a snapshot",
-            &[Replicas, Snapshots, Absence, ReplicatedKeys, ROTATION],
+            &[
+                Replicas,
+                SnapshotInstalls,
+                Absence,
+                ReplicatedKeys,
+                ROTATION,
+            ],
             &kinds::MISSED_CHANGES,
             cluster(ClusterEvents::keys_from_snapshot),
         )
@@ -110,7 +116,7 @@ fn single_rows() -> Vec<Situation> {
         row(
             "members-from-snapshot",
             "Node learned of a membership change from a snapshot",
-            &[Replicas, Snapshots, Absence, Members],
+            &[Replicas, SnapshotInstalls, Absence, MemberChanges],
             &kinds::MISSED_CHANGES,
             cluster(ClusterEvents::members_from_snapshot),
         )
@@ -118,7 +124,7 @@ fn single_rows() -> Vec<Situation> {
         row(
             "member-joined",
             "Member joined a cluster that has data",
-            &[Members],
+            &[MemberChanges],
             &kinds::STEPS,
             cluster(ClusterEvents::joined_members),
         ),

@@ -7,11 +7,11 @@ use keyquake_record::FindingFacts;
 
 use super::clients::{Symptom, object_model};
 use super::steps::missed_guard;
-use super::{Defect, Group, Kind};
+use super::{Defect, DefectGroup, Kind};
 use crate::context::FindingContext;
 use crate::scope::{ErrorSubject, KeyFailure, OccurrenceScope};
 
-pub fn scope(group: &Group<'_>, context: &FindingContext) -> OccurrenceScope {
+pub fn scope(group: &DefectGroup<'_>, context: &FindingContext) -> OccurrenceScope {
     let (first, kind) = (group.first.violation, group.first.name.kind);
     let command = match (kind, first.about.as_deref()) {
         (Kind::Objects(_), _) if object_model(first) == Some(ObjectModel::Commands) => {

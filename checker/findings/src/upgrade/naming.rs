@@ -10,7 +10,9 @@ use keyquake_judge::{InvariantVerdict, Violation};
 use super::former::former_name;
 use crate::context::FindingContext;
 use crate::defects::clients::Symptom;
-use crate::defects::{Defect, Group, Kind, Name, clients, disks, exits, keyless, outages, steps};
+use crate::defects::{
+    Defect, DefectGroup, Kind, Name, clients, disks, exits, keyless, outages, steps,
+};
 use crate::earlier_ids::EarlierIds;
 use crate::log_template::log_template;
 use crate::roles::role;
@@ -49,7 +51,7 @@ impl<'a> EarlierNaming<'a> {
         }
     }
 
-    pub fn ids(&self, group: &Group<'_>) -> EarlierIds {
+    pub fn ids(&self, group: &DefectGroup<'_>) -> EarlierIds {
         let catch_alls = group.all().filter_map(|one| one.catch_all.as_deref());
         EarlierIds {
             catch_alls: catch_alls
@@ -62,7 +64,7 @@ impl<'a> EarlierNaming<'a> {
     }
 
     /// Returns the earlier signatures of a group, or nothing if none of them has changed.
-    fn renamed(&self, group: &Group<'_>) -> Vec<Signature> {
+    fn renamed(&self, group: &DefectGroup<'_>) -> Vec<Signature> {
         // The root cause's signature comes first, even if it is unchanged. Otherwise, a user who accepted only a
         // symptom would implicitly accept the root cause too.
         let mut all = Vec::from_iter(group.all().map(|one| self.signature(one)));
@@ -156,7 +158,7 @@ impl<'a> EarlierNaming<'a> {
 }
 
 /// Returns the signatures that a group's members had before findings were named by their cause.
-fn former(group: &Group<'_>) -> Vec<Signature> {
+fn former(group: &DefectGroup<'_>) -> Vec<Signature> {
     let mut all = Vec::from_iter(group.all().map(|one| {
         let about = one.about_file(one.violation.location.file.as_deref());
         former_name(
