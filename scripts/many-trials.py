@@ -27,7 +27,7 @@ VARIANTS = 4
 ACCEPTED = 64
 UPDATES = 10
 CAMPAIGN = """format = 1
-time = "2s"
+time = "5s"
 known = "known-findings.toml"
 keep = "1000GB"
 [combine]
