@@ -15,9 +15,10 @@ use super::Shared;
 use super::copy::Copier;
 use super::requests::Reason;
 
-/// The maximum size of one run's evidence in bytes. [`COLLECTIONS_MAX`] also limits the number of times that evidence
-/// is collected.
+/// The maximum size of one run's evidence in bytes, or per second if that is more. [`COLLECTIONS_MAX`] also limits the
+/// number of times that evidence is collected.
 const BYTES_MAX: u64 = 1 << 30;
+const BYTES_PER_SECOND_MAX: u64 = 10 << 20;
 const COLLECTIONS_MAX: usize = 300;
 /// The audit reads every copy in full, and a store's files grow. To keep the cost of a run linear in its length, the
 /// copy after a fault is skipped while all copies exceed this size plus this much per second, or use half of
@@ -163,11 +164,12 @@ impl Collector {
         self.copier.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn seconds(&self) -> u64 {
+        Duration::from_nanos(self.shared.now_ns()).as_secs()
+    }
+
     fn is_paced(&self) -> bool {
-        let (copier, seconds) = (
-            self.copier(),
-            Duration::from_nanos(self.shared.now_ns()).as_secs(),
-        );
+        let (copier, seconds) = (self.copier(), self.seconds());
         copier.bytes + copier.linked_bytes > UNPACED_BYTES + BYTES_PER_SECOND * seconds
             || copier.bytes > BYTES_MAX / 2
     }
@@ -175,7 +177,8 @@ impl Collector {
     /// Returns whether a limit has been reached, and reports it the first time.
     fn is_full(&mut self) -> bool {
         let (bytes, count) = (self.copier().bytes, self.shared.index().collections.len());
-        let full = bytes >= BYTES_MAX || count >= COLLECTIONS_MAX;
+        let bytes_max = BYTES_MAX.max(BYTES_PER_SECOND_MAX * self.seconds());
+        let full = bytes >= bytes_max || count >= COLLECTIONS_MAX;
         if full && !self.full {
             self.full = true;
             self.shared.lost(format!(
