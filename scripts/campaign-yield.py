@@ -22,7 +22,9 @@ def main() -> None:
     if len(sys.argv) < 2:
         raise SystemExit(__doc__)
     summaries = [latest_summary(results) for results in sys.argv[1:]]
-    found = [{one["id"]: one["title"] for one in summary["open"]} for summary in summaries]
+    found: list[dict[str, str]] = [
+        {one["id"]: one["title"] for one in summary["open"]} for summary in summaries
+    ]
     for results, summary, findings in zip(sys.argv[1:], summaries, found):
         possible = [one for one in summary["situations"] if one["is_possible"]]
         missed = [one["id"] for one in possible if one["state"] != "reached"]
