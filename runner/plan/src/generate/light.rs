@@ -22,7 +22,6 @@ const BATCH: u32 = 4;
 /// Keeps a few of the default workloads. One of them writes values that stay on disk.
 pub fn select(workloads: &[WorkloadOptions], seed: u64, set: WorkloadSet) -> Vec<WorkloadOptions> {
     let mut all = SeededRng::new(KEY, seed).shuffled(workloads);
-    all.retain(|one| !one.large_values);
     if let Some(lasting) = all.iter().position(is_register_or_append) {
         all.swap(0, lasting);
         all[1..].sort_by_key(|one| set != WorkloadSet::WithExpiry || one.name != &EXPIRY);
