@@ -14,7 +14,8 @@ import json
 import pathlib
 import re
 import sys
-from typing import Iterator, NamedTuple, Optional
+from collections.abc import Iterator
+from typing import NamedTuple
 
 LINE = re.compile(r"\s*([\d.]+) (---|out|err) (.*)")
 EXIT = re.compile(r"exited with code [1-9]|ended by signal (?!9 |15 )")
@@ -71,7 +72,7 @@ def names(text: str, node: str) -> bool:
     return re.search(rf"\b{node}\b", text) is not None
 
 
-def explain(one: Failure, findings: list[Finding], all_faults: list[Fault]) -> Optional[str]:
+def explain(one: Failure, findings: list[Finding], all_faults: list[Fault]) -> str | None:
     so_far = [finding for finding in findings if finding.time < one.time + RECORDED_WITHIN]
     if any(time > one.time - 3 and names(text, one.node) for time, text in so_far):
         return "a finding on the node"

@@ -7,7 +7,7 @@ cd "$(dirname "$0")/.."
 tools=$(mktemp -d)
 trap 'chmod -R u+w "$tools"; rm -rf "$tools"' EXIT
 
-GOFLAGS='' GOBIN=$tools GOPATH=$tools/go go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.7
+GOFLAGS='' GOBIN=$tools GOPATH=$tools/go go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 "$tools/actionlint" examples/{ci,jepsen}/github.yml examples/many-machines/github*.yml
 
 python3 -m venv "$tools/python"
@@ -17,7 +17,7 @@ python3 -m venv "$tools/python"
     examples/ci/gitlab.yml examples/many-machines/gitlab.yml
 "$tools/python/bin/kubernetes-validate" --strict --kubernetes-version 1.33 examples/many-machines/kubernetes.yml
 
-npm install --silent --no-fund --no-audit --prefix "$tools" npm-groovy-lint@16.2.0
+npm install --silent --no-fund --no-audit --prefix "$tools" npm-groovy-lint@19.0.3
 # The JVM's optimizing compiler would double the CPU time of this short run.
 JAVA_TOOL_OPTIONS='-XX:TieredStopAtLevel=1 -XX:+UseSerialGC' \
     "$tools/node_modules/.bin/npm-groovy-lint" --noserver --failon warning --loglevel warning examples/ci/Jenkinsfile
