@@ -4,7 +4,7 @@
 #   docker build -f docker/Dockerfile -t keyquake .
 #
 # BUILD selects the builder image, which needs cargo and a C compiler.
-ARG BUILD=rust:1.95-slim
+ARG BUILD=rust:1.100-slim
 
 FROM ${BUILD} AS build
 WORKDIR /src

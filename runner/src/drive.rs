@@ -363,7 +363,7 @@ async fn end_early(
             while !running.active.now().is_empty() {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
-            return stop_after_recovery_bound(running, stop).await;
+            stop_after_recovery_bound(running, stop).await
         }
     }
     std::future::pending().await

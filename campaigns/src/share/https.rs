@@ -158,7 +158,7 @@ mod tests {
         let request = hyper::Request::get(format!("https://{address}/bucket"))
             .body(HttpRequestBody::empty())
             .unwrap();
-        let router = ProxyRouter::new(proxies.build()).unwrap();
+        let router = ProxyRouter::new(proxies.build_strict().unwrap()).unwrap();
         assert!(router.call(request).await.is_err());
         let line = first_line.join().unwrap();
         assert!(line.starts_with(&format!("CONNECT {address} ")), "{line}");

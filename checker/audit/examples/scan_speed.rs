@@ -52,7 +52,7 @@ fn make(dir: &Path, megabytes: u64, canaries: u64) -> Result<(), Box<dyn std::er
                 bytes.iter_mut().for_each(to_char);
             }
             if name == "clear" {
-                for row in bytes.chunks_exact_mut(APART) {
+                for row in bytes.as_chunks_mut::<APART>().0 {
                     let canary = &all[rng.next_u32() as usize % all.len()];
                     row[20..20 + canary.len()].copy_from_slice(canary);
                 }

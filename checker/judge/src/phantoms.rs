@@ -131,7 +131,7 @@ fn project(
         } else if let Some(Value::Array(elements)) = entry.get_mut("value") {
             elements.retain(|one| is_kept(line.key, one.as_u64()));
         }
-        history.extend(entry.to_string().bytes().chain([b'\n']));
+        history.extend(entry.to_string().bytes().chain(*b"\n"));
     }
     history
 }

@@ -27,7 +27,7 @@ pub(crate) fn of_keys(history: &Path, is_kept: &dyn Fn(Key) -> bool) -> io::Resu
             steps.retain(|step| step[1].as_u64().is_none_or(is_kept));
             line = entry.to_string();
         }
-        lines.extend(line.bytes().chain([b'\n']));
+        lines.extend(line.bytes().chain(*b"\n"));
     }
     Ok(lines)
 }

@@ -4,8 +4,9 @@ use std::fs::{self, File};
 use std::io;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::sync::{Arc, mpsc};
+use std::thread;
+use std::time::Duration;
 
 use fuser::{BackgroundSession, Config, INodeNo, Session, SessionACL};
 
@@ -106,14 +107,11 @@ impl Mounted {
     pub fn unmount(mut self) -> io::Result<()> {
         (self.force_unmount)()?;
         if let Some(session) = self.session.take() {
-            let deadline = Instant::now() + UNMOUNT_TIMEOUT;
-            while !session.guard.is_finished() {
-                if Instant::now() > deadline {
-                    return Err(io::Error::from_raw_os_error(libc::EBUSY));
-                }
-                std::thread::sleep(Duration::from_millis(1));
-            }
-            match session.join() {
+            // `join` has no timeout.
+            let (sender, ended) = mpsc::channel();
+            thread::spawn(move || sender.send(session.join()));
+            let ended = ended.recv_timeout(UNMOUNT_TIMEOUT);
+            match ended.map_err(|_| io::Error::from_raw_os_error(libc::EBUSY))? {
                 // The kernel closed the connection while it was delivering a request, such as the release of a file.
                 Err(error) if error.raw_os_error() == Some(libc::ECONNABORTED) => {}
                 result => result?,

@@ -3,7 +3,6 @@
 use std::ffi::{CString, OsStr};
 use std::fs::{self, OpenOptions};
 use std::io;
-use std::os::fd::AsRawFd as _;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::Path;
@@ -11,12 +10,13 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use fuser::{
-    BsdFileFlags, Errno, FileAttr, FileHandle, Filesystem, FopenFlags, Generation, INodeNo,
-    LockOwner, OpenFlags, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory,
-    ReplyEmpty, ReplyEntry, ReplyLseek, ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow,
-    WriteFlags,
+    Errno, FallocateFlags, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation,
+    INodeNo, InitFlags, KernelConfig, LockOwner, Mode, OpenFlags, Owner, RenameFlags, ReplyAttr,
+    ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyLseek, ReplyOpen,
+    ReplyStatfs, ReplyWrite, Request, SecurityContext, SetAttr, TimeOrNow, Whence, WriteFlags,
 };
-use nix::sys::stat::{Mode, SFlag, mknod};
+use nix::sys::stat::{self, SFlag};
+use nix::unistd;
 
 use crate::files::Files;
 
@@ -46,7 +46,18 @@ fn time(time: TimeOrNow) -> SystemTime {
     }
 }
 
+fn permissions(mode: Mode, umask: Mode) -> u32 {
+    mode.difference(umask).bits().into()
+}
+
 impl Filesystem for Server {
+    fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
+        // With this capability, the kernel would turn a short direct write into `EIO`, and reorder the parts of a
+        // large one.
+        config.remove_capabilities(InitFlags::FUSE_ASYNC_DIO);
+        Ok(())
+    }
+
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
         let found = self
             .0
@@ -74,18 +85,17 @@ impl Filesystem for Server {
         &self,
         _: &Request,
         ino: INodeNo,
-        mode: Option<u32>,
-        uid: Option<u32>,
-        gid: Option<u32>,
-        size: Option<u64>,
-        atime: Option<TimeOrNow>,
-        mtime: Option<TimeOrNow>,
-        _: Option<SystemTime>,
+        SetAttr {
+            mode,
+            uid,
+            gid,
+            size,
+            atime,
+            mtime,
+            ..
+        }: SetAttr,
         _: Option<FileHandle>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<BsdFileFlags>,
+        _: bool,
         reply: ReplyAttr,
     ) {
         let set = || -> io::Result<FileAttr> {
@@ -94,7 +104,10 @@ impl Filesystem for Server {
                 self.0.resize(&node, size)?;
             }
             if let Some(mode) = mode {
-                fs::set_permissions(node.own_path(), fs::Permissions::from_mode(mode & 0o7777))?;
+                fs::set_permissions(
+                    node.own_path(),
+                    fs::Permissions::from_mode(mode.bits().into()),
+                )?;
             }
             if uid.is_some() || gid.is_some() {
                 std::os::unix::fs::chown(node.own_path(), uid, gid)?;
@@ -118,22 +131,23 @@ impl Filesystem for Server {
         _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
+        kind: FileType,
+        mode: Mode,
+        umask: Mode,
         _: u32,
+        _: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
-        let (kind, rights) = (
-            SFlag::from_bits_truncate(mode & libc::S_IFMT),
-            mode & !umask,
-        );
-        // Allow pipes, sockets and regular files, but not devices.
-        if kind == SFlag::S_IFCHR || kind == SFlag::S_IFBLK {
-            return reply.error(Errno::EPERM);
-        }
+        let kind = match kind {
+            FileType::RegularFile => SFlag::S_IFREG,
+            FileType::NamedPipe => SFlag::S_IFIFO,
+            FileType::Socket => SFlag::S_IFSOCK,
+            _ => return reply.error(Errno::EPERM),
+        };
+        let mode = stat::Mode::from_bits_truncate(permissions(mode, umask));
         let result = self.0.make(parent.0, name, kind == SFlag::S_IFREG, |path| {
-            mknod(path, kind, Mode::from_bits_truncate(rights), 0)?;
-            Ok(())
+            Ok(stat::mknod(path, kind, mode, 0)?)
         });
         execute!(reply, result, entry => reply.entry(&TTL, &entry, Generation(0)));
     }
@@ -143,12 +157,16 @@ impl Filesystem for Server {
         _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
+        mode: Mode,
+        umask: Mode,
+        _: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
         let result = self.0.make(parent.0, name, false, |path| {
-            fs::DirBuilder::new().mode(mode & !umask).create(path)
+            fs::DirBuilder::new()
+                .mode(permissions(mode, umask))
+                .create(path)
         });
         execute!(reply, result, entry => reply.entry(&TTL, &entry, Generation(0)));
     }
@@ -167,6 +185,8 @@ impl Filesystem for Server {
         parent: INodeNo,
         name: &OsStr,
         target: &Path,
+        _: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
         let result = self.0.make(parent.0, name, false, |path| {
@@ -190,6 +210,7 @@ impl Filesystem for Server {
         new_parent: INodeNo,
         new_name: &OsStr,
         flags: RenameFlags,
+        _: Option<Owner>,
         reply: ReplyEmpty,
     ) {
         let renamed = self
@@ -203,9 +224,12 @@ impl Filesystem for Server {
         _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
-        _: i32,
+        mode: Mode,
+        umask: Mode,
+        _: OpenFlags,
+        _: bool,
+        _: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
         let result = self.0.make(parent.0, name, true, |path| {
@@ -213,7 +237,7 @@ impl Filesystem for Server {
             options
                 .write(true)
                 .create_new(true)
-                .mode(mode & !umask)
+                .mode(permissions(mode, umask))
                 .open(path)
                 .map(drop)
         });
@@ -223,7 +247,7 @@ impl Filesystem for Server {
         });
     }
 
-    fn open(&self, _: &Request, ino: INodeNo, _: OpenFlags, reply: ReplyOpen) {
+    fn open(&self, _: &Request, ino: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
         execute!(reply, self.0.opened(ino.0), opened => {
             reply.opened(FileHandle(opened), OPENED);
         });
@@ -350,10 +374,10 @@ impl Filesystem for Server {
         _: FileHandle,
         offset: u64,
         length: u64,
-        mode: i32,
+        mode: FallocateFlags,
         reply: ReplyEmpty,
     ) {
-        execute!(reply, self.0.allocate(ino.0, offset, length, mode), () => reply.ok());
+        execute!(reply, self.0.allocate(ino.0, offset, length, mode.bits()), () => reply.ok());
     }
 
     fn lseek(
@@ -361,17 +385,20 @@ impl Filesystem for Server {
         _: &Request,
         ino: INodeNo,
         _: FileHandle,
-        offset: i64,
-        whence: i32,
+        offset: u64,
+        whence: Whence,
         reply: ReplyLseek,
     ) {
-        let found = self.0.nodes.get(ino.0).and_then(|node| {
-            // SAFETY: the file is open, and nothing else uses its position.
-            match unsafe { libc::lseek(node.file()?.as_raw_fd(), offset, whence) } {
-                -1 => Err(io::Error::last_os_error()),
-                found => Ok(found),
-            }
-        });
-        execute!(reply, found, found => reply.offset(found));
+        let whence = match whence {
+            Whence::Data => unistd::Whence::SeekData,
+            Whence::Hole => unistd::Whence::SeekHole,
+        };
+        // Nothing else uses the file's position.
+        let found = self
+            .0
+            .nodes
+            .get(ino.0)
+            .and_then(|node| Ok(unistd::lseek(node.file()?, offset.cast_signed(), whence)?));
+        execute!(reply, found, found => reply.offset(found.cast_unsigned()));
     }
 }

@@ -18,7 +18,10 @@ pub(super) const BRIDGE: &str = "kq0";
 pub(super) async fn build() -> Result<(), NetworkError> {
     let netlink = open()?;
     netlink.up(index_of("lo")?).await?;
-    let bridge = LinkBridge::new(BRIDGE).address(HUB_MAC.to_vec()).build();
+    let bridge = LinkBridge::new(BRIDGE)
+        .address(HUB_MAC.to_vec())
+        .up()
+        .build();
     let request = netlink.handle.link().add(bridge);
     request
         .execute()

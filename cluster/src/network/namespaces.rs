@@ -298,8 +298,8 @@ async fn plug_in(
         .address(node_mac(index).to_vec())
         .setns_by_fd(namespace.as_raw_fd())
         .build();
-    let cable = LinkVeth::new(&format!("kq-{name}"), INTERFACE)
-        .set_info_data(InfoData::Veth(InfoVeth::Peer(inner)))
+    let cable = LinkVeth::new(format!("kq-{name}"), INTERFACE)
+        .set_info_data(InfoData::Veth(vec![InfoVeth::Peer(inner)]))
         .controller(bridge)
         .up()
         .build();

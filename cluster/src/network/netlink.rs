@@ -5,8 +5,8 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use rtnetlink::packet_route::neighbour::NeighbourState;
 use rtnetlink::packet_route::route::{RouteAttribute, RouteMetric, RouteScope};
-use rtnetlink::{Handle, LinkUnspec, RouteMessageBuilder};
-use tokio::task::JoinHandle;
+use rtnetlink::{Handle, LinkUnspec, NeighbourMessageBuilder, RouteMessageBuilder};
+use tokio::task::AbortHandle;
 
 use super::NetworkError;
 
@@ -15,7 +15,7 @@ pub type Mac = [u8; 6];
 /// A netlink socket in one namespace, together with the task that reads from it.
 pub(super) struct Netlink {
     pub(super) handle: Handle,
-    reader: JoinHandle<()>,
+    reader: AbortHandle,
 }
 
 impl Netlink {
@@ -26,7 +26,7 @@ impl Netlink {
         let (connection, handle, _) = rtnetlink::new_connection()?;
         Ok(Self {
             handle,
-            reader: runtime.spawn(connection),
+            reader: runtime.spawn(connection).abort_handle(),
         })
     }
 
@@ -45,7 +45,10 @@ impl Netlink {
         address: Ipv4Addr,
         bits: u8,
     ) -> Result<(), NetworkError> {
-        let request = self.handle.address().add(index, IpAddr::V4(address), bits);
+        let request = self
+            .handle
+            .address()
+            .add_ip(index, IpAddr::V4(address), bits);
         request
             .execute()
             .await
@@ -56,7 +59,7 @@ impl Netlink {
         let request = self
             .handle
             .link()
-            .set(LinkUnspec::new_with_index(index).up().build());
+            .set(LinkUnspec::new_with_ifindex(index).up().build());
         request
             .execute()
             .await
@@ -95,13 +98,13 @@ impl Netlink {
         address: Ipv4Addr,
         mac: Mac,
     ) -> Result<(), NetworkError> {
-        let request = self
-            .handle
-            .neighbours()
-            .add(index, IpAddr::V4(address))
+        let neighbour = NeighbourMessageBuilder::new()
+            .ifindex(index)
+            .destination(IpAddr::V4(address))
             .link_layer_address(&mac)
             .state(NeighbourState::Permanent)
-            .replace();
+            .build();
+        let request = self.handle.neighbour().replace(neighbour);
         request
             .execute()
             .await

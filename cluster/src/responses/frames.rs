@@ -110,11 +110,11 @@ impl Frame {
         if self.kind() != SETTINGS || self.has(ACK) {
             return self;
         }
-        let settings = self.content().chunks_exact(SETTING);
+        let settings = self.content().as_chunks::<SETTING>().0.iter();
         let others = settings.filter(|setting| setting[..2] != HEADER_TABLE_SIZE);
         let no_table = [&HEADER_TABLE_SIZE[..], &[0; 4]].concat();
-        let all: Vec<&[u8]> = others.chain([&no_table[..]]).collect();
-        Frame::new(SETTINGS, 0, &all.concat())
+        let all: Vec<u8> = others.flatten().copied().chain(no_table).collect();
+        Frame::new(SETTINGS, 0, &all)
     }
 }
 

@@ -123,7 +123,9 @@ impl Engine {
 
     pub(crate) async fn start(&self, id: &str) -> Result<(), DockerError> {
         let started = self.docker.start_container(id, None).await;
-        started.map_err(refused(|| "start the container".into()))
+        started
+            .map(drop)
+            .map_err(refused(|| "start the container".into()))
     }
 
     /// Sends a signal to the container's main process. Returns `false` if the container is not running.

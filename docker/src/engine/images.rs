@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use bollard::query_parameters::{
-    ImportImageOptions, ListImagesOptions, RemoveImageOptions, TagImageOptions,
+    ImportImageOptions, InspectImageOptions, ListImagesOptions, RemoveImageOptions, TagImageOptions,
 };
 use futures_util::TryStreamExt;
 use jiff::Timestamp;
@@ -30,7 +30,11 @@ pub(crate) struct ImageFacts {
 
 impl Engine {
     pub(crate) async fn image(&self, name: &str) -> Result<Option<ImageFacts>, DockerError> {
-        match self.docker.inspect_image(name).await {
+        match self
+            .docker
+            .inspect_image(name, None::<InspectImageOptions>)
+            .await
+        {
             Ok(response) => {
                 let config = response.config.unwrap_or_default();
                 Ok(Some(ImageFacts {
@@ -95,7 +99,7 @@ impl Engine {
     pub(crate) async fn tagged_ago(&self, name: &str) -> Result<Option<Duration>, DockerError> {
         let result = self
             .docker
-            .inspect_image(name)
+            .inspect_image(name, None::<InspectImageOptions>)
             .await
             .map_err(refused(|| format!("inspect the image {name}")))?;
         let time = result

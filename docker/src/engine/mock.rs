@@ -81,7 +81,16 @@ fn serve(stream: UnixStream, handler: impl FnOnce(&str) -> (u16, String)) -> std
     }
     std::io::copy(&mut reader.by_ref().take(length), &mut std::io::sink())?;
     let request = first.rsplit_once(' ').map_or("", |(request, _)| request);
-    let (status, body) = handler(request);
+    // Like a real engine, reject a client that asks for a newer API.
+    let request = request.replacen(" /v1.41/", " /", 1);
+    let (status, body) = if request.contains(" /v1.") {
+        (
+            400,
+            r#"{"message": "client version is too new"}"#.to_owned(),
+        )
+    } else {
+        handler(&request)
+    };
     write!(
         &stream,
         "HTTP/1.1 {status} Said\r\nContent-Type: application/json\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}",

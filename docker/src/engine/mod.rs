@@ -1,7 +1,7 @@
 //! A typed wrapper around the Docker API. bollard's model types are not exposed outside this module.
 //!
-//! bollard sends unversioned URLs, so every engine responds with its newest API version. The requests used here have
-//! not changed their meaning since API 1.41.
+//! Requests use the newest API version that both bollard and the engine support. Those used here have not changed
+//! their meaning since API 1.41.
 
 mod containers;
 mod endpoint;
@@ -78,6 +78,9 @@ impl Engine {
             _ => none(error.to_string()),
         })?;
         let docker = Docker::connect_with_unix(path, REQUEST_SECONDS, bollard::API_DEFAULT_VERSION)
+            .map_err(|error| none(chain(&error)))?
+            .negotiate_version()
+            .await
             .map_err(|error| none(chain(&error)))?;
         let result = docker
             .version()

@@ -164,8 +164,8 @@ impl Walk {
         let voters = self.model.voters();
         let up = |node: &&u16| self.model.is_up(**node);
         let is_up = voters.contains(&self.leader) && self.model.is_up(self.leader);
-        let leader = Some(self.leader)
-            .filter(|_| is_up)
+        let leader = is_up
+            .then_some(self.leader)
             .or_else(|| voters.iter().find(up).copied());
         let at = match target {
             Target::Nodes(nodes) => nodes.first().copied(),

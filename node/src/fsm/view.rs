@@ -199,7 +199,7 @@ impl<'a> View<'a> {
         if was_there && !is_there {
             self.saw_recent_expiry.set(true);
         }
-        Ok(Some(value).filter(|_| is_there))
+        Ok(is_there.then_some(value))
     }
 
     /// Returns the body of a user key, or `None` if there is none.

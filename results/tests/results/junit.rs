@@ -28,15 +28,9 @@ fn elements(xml: &str) -> Vec<(String, String)> {
                 let attributes: Vec<String> = tag
                     .attributes()
                     .map(|attribute| attribute.expect("a well-formed attribute"))
-                    .map(|one| {
-                        let name = String::from_utf8_lossy(one.key.as_ref()).into_owned();
-                        format!("{name}={}", String::from_utf8_lossy(&one.value))
-                    })
+                    .map(|one| format!("{}={}", one.key.as_ref(), one.value))
                     .collect();
-                found.push((
-                    String::from_utf8_lossy(tag.name().as_ref()).into_owned(),
-                    attributes.join(" "),
-                ));
+                found.push((tag.name().as_ref().to_owned(), attributes.join(" ")));
             }
             Xml::Eof => return found,
             _ => {}
@@ -133,12 +127,12 @@ fn conforms_to_jenkins_schema() {
         loop {
             match reader.read_event().unwrap() {
                 Xml::Start(tag) | Xml::Empty(tag) => {
-                    let name = String::from_utf8(tag.name().as_ref().to_vec()).unwrap();
+                    let name = tag.name().as_ref().to_owned();
                     let known = KNOWN.iter().find(|(element, _)| *element == name);
                     let (_, attributes) = known.unwrap_or_else(|| panic!("<{name}>"));
                     for attribute in tag.attributes() {
                         let key = attribute.unwrap().key;
-                        let key = std::str::from_utf8(key.as_ref()).unwrap();
+                        let key = key.as_ref();
                         assert!(attributes.contains(&key), "<{name} {key}>");
                     }
                     seen += 1;

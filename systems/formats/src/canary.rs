@@ -67,7 +67,12 @@ impl Canary {
         let mut random = [0; CANARY_BYTES / 8 * 5];
         source.fill_bytes(&mut random);
         let mut canary = [0; CANARY_BYTES];
-        for (five, eight) in random.chunks_exact(5).zip(canary.chunks_exact_mut(8)) {
+        for (five, eight) in random
+            .as_chunks::<5>()
+            .0
+            .iter()
+            .zip(canary.as_chunks_mut::<8>().0)
+        {
             let bits = five
                 .iter()
                 .fold(0_u64, |bits, byte| bits << 8 | u64::from(*byte));

@@ -109,7 +109,7 @@ pub fn payloads(data_dir: &Path) -> Vec<(u64, Vec<u8>)> {
 pub fn append(data_dir: &Path, payload: &[u8]) -> u64 {
     let (database, rows) = open(&newest_log(data_dir));
     let last = rows
-        .range([b'e'].to_vec()..[b'f'].to_vec())
+        .range(b"e".to_vec()..b"f".to_vec())
         .next_back()
         .expect("an entry")
         .value()

@@ -60,7 +60,7 @@ impl Reader<'_> {
         let aad = binding.aad(&envelope);
         let is_deleted = place == Place::Deleted;
         // A deleted row may use a key that has since been removed.
-        let ever = Some(&self.known.ever).filter(|_| is_deleted);
+        let ever = is_deleted.then_some(&self.known.ever);
         let opened = match (node.ring.open(&envelope, B::PURPOSE, &aad), ever) {
             (Err(OpenError::KeyUnknown), Some(ever)) => ever.open(&envelope, B::PURPOSE, &aad),
             (opened, _) => opened,

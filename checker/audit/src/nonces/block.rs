@@ -49,11 +49,10 @@ pub(super) fn pair_of(row: &[u8; ROW_BYTES], low: u8) -> (u32, [u8; NONCE_BYTES]
 
 /// Decodes a row's value. Returns `None` if it is malformed.
 pub(super) fn entries(value: &[u8]) -> Option<Vec<Entry>> {
-    let chunks = value.chunks_exact(ENTRY_BYTES);
-    if !chunks.remainder().is_empty() {
+    let (chunks, []) = value.as_chunks() else {
         return None;
-    }
-    let entry = |chunk: &[u8]| {
+    };
+    let entry = |chunk: &[u8; ENTRY_BYTES]| {
         let (low, rest) = chunk.split_first()?;
         let (tag, source) = rest.split_first_chunk()?;
         Some(Entry {
@@ -62,7 +61,7 @@ pub(super) fn entries(value: &[u8]) -> Option<Vec<Entry>> {
             source: u32::from_be_bytes(source.try_into().ok()?),
         })
     };
-    chunks.map(entry).collect()
+    chunks.iter().map(entry).collect()
 }
 
 /// Encodes entries as a row's value.

@@ -142,8 +142,8 @@ impl NonceRegistry {
     pub fn pairs(&self) -> Result<u64, RegistryError> {
         let read = || -> Result<u64, RegistryFailure> {
             let reading = self.database.begin_read()?;
-            let pairs = reading.open_table(ABOUT)?.get(PAIRS)?;
-            Ok(pairs.map_or(0, |pairs| pairs.value()))
+            let about = reading.open_table(ABOUT)?;
+            Ok(about.get(PAIRS)?.map_or(0, |pairs| pairs.value()))
         };
         read().map_err(|failure| self.error(failure))
     }

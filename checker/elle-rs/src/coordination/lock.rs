@@ -304,8 +304,8 @@ fn take(call: &Call<'_>, is_fenced: bool) -> Result<Option<(Option<String>, RawO
     let name =
         field(call, response, &["client", "owner"]).or(field(call, request, &["client", "owner"]));
     // Many clients repeat the request in their response.
-    let fence = field(call, response, &["fence", "token"])
-        .or(Some(response).filter(|_| response != request));
+    let fence =
+        field(call, response, &["fence", "token"]).or((response != request).then_some(response));
     let number = fence.and_then(|fence| integer(fence, call.symbols));
     let is_unreadable = |fence: &Value<'_>| {
         let is_numeric = spelled(call, *fence)

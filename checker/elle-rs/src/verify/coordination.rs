@@ -390,7 +390,7 @@ fn parse_entry(value: Value<'_>, symbols: &Symbols) -> EntryData {
     };
     if let Token::Open(Shape::Map, _) = value.token() {
         let parts: Vec<Value<'_>> = value.parts().into_iter().flatten().collect();
-        for pair in parts.chunks_exact(2) {
+        for pair in parts.as_chunks::<2>().0 {
             match pair[0].name().map(|name| symbols.spelling(name)) {
                 Some("client" | "owner") if !pair[1].is_nil() => {
                     data.client = Some(pair[1].display(symbols).to_string());

@@ -16,7 +16,8 @@ fn list(random: &mut StdRng, appended: &[Value]) -> Vec<Value> {
 
 fn action(random: &mut StdRng, value: Value, appended: &mut [Vec<Value>; 5]) -> Action {
     let key: Key = random.random_range(0..KEYS);
-    let seen = Some(random.random_range(1..=value)).filter(|_| random.random_ratio(3, 4));
+    let seen = random.random_range(1..=value);
+    let seen = random.random_ratio(3, 4).then_some(seen);
     match random.random_range(0..6) {
         0 => Action::Read { key, value: seen },
         1 => Action::Write { key, value },

@@ -116,13 +116,13 @@ fn parse_by_type(name: &str, arguments: &[Bytes]) -> Result<Option<Op>, String> 
         }),
 
         ("HSET" | "HMSET", pairs @ [_, _, ..]) if pairs.len().is_multiple_of(2) => {
-            let field = |pair: &[Bytes]| wire::Field {
-                name: pair[0].clone(),
-                value: pair[1].clone(),
+            let field = |[name, value]: &[Bytes; 2]| wire::Field {
+                name: name.clone(),
+                value: value.clone(),
             };
             Op::Hset(wire::HSet {
                 key,
-                fields: pairs.chunks_exact(2).map(field).collect(),
+                fields: pairs.as_chunks().0.iter().map(field).collect(),
                 answers_ok: name == "HMSET",
             })
         }

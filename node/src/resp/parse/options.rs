@@ -47,10 +47,10 @@ pub(super) fn scored(args: &[Bytes]) -> Result<Vec<Scored>, String> {
     if !args.len().is_multiple_of(2) {
         return Err(SYNTAX.to_owned());
     }
-    let pairs = args.chunks_exact(2).map(|pair| {
+    let pairs = args.as_chunks().0.iter().map(|[score, member]| {
         Ok(Scored {
-            score: float(&pair[0]).ok_or("ERR value is not a valid float")?,
-            member: pair[1].clone(),
+            score: float(score).ok_or("ERR value is not a valid float")?,
+            member: member.clone(),
         })
     });
     pairs.collect()

@@ -40,15 +40,13 @@ impl<W: io::Write> Writer<W> {
     pub fn append(&mut self, event: &Event) -> io::Result<()> {
         self.refuse_if_broken()?;
         let before = self.raw.len();
-        let mut raw = std::mem::take(&mut self.raw);
-        raw = postcard::to_extend(event, raw).map_err(|error| {
+        postcard::to_extend(event, &mut self.raw).map_err(|error| {
             self.broken = true;
             io::Error::new(
                 io::ErrorKind::InvalidData,
                 format!("failed to encode event {}: {error}", event.index()),
             )
         })?;
-        self.raw = raw;
         if self.raw.len() - before > EVENT_BYTES_MAX {
             let bytes = self.raw.len() - before;
             self.raw.truncate(before);

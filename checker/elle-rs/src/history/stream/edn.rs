@@ -73,7 +73,7 @@ impl<R: Read> Edn<R> {
     #[inline(always)]
     fn skip_within(&mut self, symbols: &mut Symbols, depth: usize) -> Result<(), SyntaxError> {
         // Fast path for the usual separators.
-        for blank in [b',', b' '] {
+        for blank in *b", " {
             if self.window.peek() == Some(blank) {
                 self.window.pass(1);
             }

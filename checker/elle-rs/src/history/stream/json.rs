@@ -140,7 +140,7 @@ impl<R: Read> Json<R> {
                     Token::Word(symbols.intern(utf8(text)?))
                 }
                 None if text.is_empty() => {
-                    let found = self.window.peek().map_or(0, |byte| byte);
+                    let found = self.window.peek().unwrap_or(0);
                     return Err(format!("unexpected '{}'", found.escape_ascii()).into());
                 }
                 None => {

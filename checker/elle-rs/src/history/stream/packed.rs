@@ -113,8 +113,7 @@ impl<R: Read> Utf16<R> {
             .by_ref()
             .take(DETECTION_BYTES)
             .read_to_end(&mut self.bytes)?;
-        let pairs = self.bytes.chunks_exact(2).map(|pair| {
-            let pair = [pair[0], pair[1]];
+        let pairs = self.bytes.as_chunks::<2>().0.iter().map(|&pair| {
             if self.big_endian {
                 u16::from_be_bytes(pair)
             } else {

@@ -61,7 +61,7 @@ pub(super) fn decide(part: &Part, set: &SetModel, describe: &Describe<'_>) -> De
         return Decision::Order(groups.concat());
     }
     let mut kinds = Vec::new();
-    for (kind, pair) in (1..).zip(groups.chunks_exact(2)) {
+    for (kind, pair) in (1..).zip(groups.as_chunks::<2>().0) {
         for &add in &pair[0] {
             roles[add as usize] = Role::Adds(kind);
             kinds.push(kind);

@@ -120,7 +120,7 @@ impl Sizes<'_> {
         }
         // Additions that neither this read nor an earlier one observed must have happened after this read.
         let mut more = starts.len();
-        for (kind, pair) in (1..).zip(self.groups.chunks_exact(2)) {
+        for (kind, pair) in (1..).zip(self.groups.as_chunks::<2>().0) {
             more -= by_read[kind];
             let seen = self.kinds.partition_point(|&other| other as usize <= kind);
             if more > 0 && seen + more > size {

@@ -107,7 +107,7 @@ fn assert_rejects_false_certificates(
         let mut ops = Vec::new();
         for _ in 0..rng.random_range(1..=4) {
             let position = positions[rng.random_range(0..positions.len())];
-            ops.push(Some(position).filter(|_| rng.random_bool(0.95)));
+            ops.push(rng.random_bool(0.95).then_some(position));
         }
         claim.parts = vec![CertifiedPart {
             key: keys[rng.random_range(0..keys.len())].map(str::to_owned),
