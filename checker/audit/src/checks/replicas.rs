@@ -19,7 +19,7 @@ use keyquake_formats::Purpose;
 use keyquake_record::{counted, grouped};
 
 use super::differences::{DifferenceKind, Differences, ReplicaRow};
-use crate::disk::Stamps;
+use crate::disk::{Row, Stamps};
 use crate::envelope::{Envelope, VALUE_HEADER_BYTES};
 use crate::inspect::{CLEAR, Clock, DiskSnapshot, ENVELOPED, Newest, STATE};
 use crate::keyring::Keyring;
@@ -73,7 +73,7 @@ impl Replicas {
         };
         let version = |(key, newest): (&&[u8], &Newest<'_>)| {
             let (index, row) = (newest.stamp, newest.row);
-            let digest = content(disk.node.ring, &row.key, &row.value);
+            let digest = content(disk.node.ring, row);
             (key.to_vec(), Version { index, digest })
         };
         self.all.push(Replica {
@@ -298,21 +298,21 @@ impl Replica {
 }
 
 /// Hashes a row's flags, expiry and plaintext value. The hash does not depend on which node encrypted the row.
-fn content(ring: &Keyring, key: &[u8], value: &[u8]) -> Option<u64> {
-    let (header, body) = value.split_at_checked(VALUE_HEADER_BYTES)?;
+fn content(ring: &Keyring, row: &Row) -> Option<u64> {
+    let (header, body) = row.value.split_at_checked(VALUE_HEADER_BYTES)?;
     let opened;
     let plain = match header[0] & STATE {
         CLEAR => body,
         ENVELOPED => {
             let envelope = Envelope::of(body)?;
-            let aad = envelope.storage_aad(header, key);
+            let aad = envelope.storage_aad(header, row.stored_key());
             opened = ring.open(&envelope, Purpose::Storage, &aad).ok()?;
             &opened[..]
         }
         _ => return None,
     };
     let mut hasher = DefaultHasher::new();
-    let parts = if key.starts_with(LOCK) && plain.len() > LOCK_EXPIRY.end {
+    let parts = if row.key.starts_with(LOCK) && plain.len() > LOCK_EXPIRY.end {
         [&plain[..LOCK_EXPIRY.start], &plain[LOCK_EXPIRY.end..]]
     } else {
         [plain, &[]]

@@ -7,10 +7,10 @@ use keyquake_record::counted;
 use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 
 use super::{AuditState, Basis, DiskInvariant, InvariantChecker};
-use crate::disk::{Row, Stamps};
+use crate::disk::{Row, STAMP_BYTES, Stamps};
 use crate::envelope::VALUE_HEADER_BYTES;
 use crate::evidence::CallKind;
-use crate::inspect::{Content, DiskSnapshot, Item, Need, STAMP_BYTES, Source, shown};
+use crate::inspect::{Content, DiskSnapshot, Item, Need, Source, shown};
 use crate::violation::Violations;
 
 const ID: Invariant = Invariant::RwtSame;

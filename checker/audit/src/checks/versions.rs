@@ -10,8 +10,8 @@ use keyquake_record::{Place, WrittenTwice};
 use rustc_hash::{FxHashMap, FxHasher};
 
 use crate::canaries::Planted;
-use crate::disk::Stamps;
-use crate::inspect::{Content, DiskSnapshot, MALFORMED, STAMP_BYTES, Source, UNCOMMITTED};
+use crate::disk::{STAMP_BYTES, Stamps};
+use crate::inspect::{Content, DiskSnapshot, MALFORMED, Source, UNCOMMITTED};
 
 /// The versions of all client rows on all nodes.
 #[derive(Default)]

@@ -6,7 +6,7 @@ use std::path::Path;
 use keyquake_record::Place;
 
 use super::etcd::{snap, wal};
-use super::{DiskContents, Entry, Log, Stamps, entries, entry, pebble, read_file};
+use super::{DiskContents, Entry, Log, Row, Stamps, entries, entry, pebble, read_file};
 
 /// The file that records which Raft library wrote the data directory. The reference store also has this file.
 const ENGINE: &str = "raft-engine";
@@ -14,9 +14,17 @@ const ENGINE: &str = "raft-engine";
 const STATE: &str = "fsm.db";
 /// A subdirectory that the reference store's engine creates and Pebble does not.
 const KEYSPACES: &str = "keyspaces";
-/// The key prefixes of the route catalog and its change records. Each process writes the catalog to its state on
-/// first start, with a local timestamp.
-const UNLOGGED: &[&[u8]] = &[b"!dist|meta|", b"!dist|route|", b"!dist|delta|"];
+/// The key prefixes of rows that each node writes by itself.
+const UNLOGGED: &[&[u8]] = &[
+    // The route catalog and its change records, which get a local timestamp on the first start.
+    b"!dist|meta|",
+    b"!dist|route|",
+    b"!dist|delta|",
+    // An index of the names of Redis keys, which a read can also extend.
+    b"!txn|meta|redis-key-index/",
+    // The contents of S3 objects, which nodes fetch from each other.
+    b"!s3|chunkblob|",
+];
 /// The file name prefix of a snapshot that is being received.
 const SPOOL: &str = "elastickv-etcd-snapshot-";
 
@@ -60,6 +68,11 @@ pub(super) fn read_logs(data_dir: &Path) -> DiskContents {
 /// Reads everything except the Raft log.
 pub(super) fn read_rest(data_dir: &Path, mut found: DiskContents) -> DiskContents {
     found.read_dir(data_dir, Part::Rest);
+    let snapshots = found.snapshots.iter_mut().map(|one| &mut one.table);
+    let tables = found.tables.iter_mut().chain(&mut found.table_logs);
+    let all = tables.chain(&mut found.partial_snapshots).chain(snapshots);
+    all.flat_map(|table| &mut table.rows)
+        .for_each(Row::decode_key);
     found
 }
 

@@ -21,6 +21,7 @@ pub(crate) mod pack;
 mod pebble;
 mod reference;
 pub(crate) mod registry;
+mod row_keys;
 mod snapshot;
 pub(crate) mod sparse;
 pub(crate) mod vault;
@@ -38,6 +39,7 @@ pub(crate) use groups::{DEFAULT_GROUP, GROUP, TIMESTAMP_GROUP, groups};
 pub(crate) use pebble::listed::EngineState;
 pub(crate) use reference::entry as parse_entry;
 pub(crate) use registry::Registered;
+pub(crate) use row_keys::STAMP_BYTES;
 
 /// An error reading a node's files.
 #[derive(Debug, Error)]
@@ -64,8 +66,11 @@ impl DiskError {
     }
 }
 
+#[derive(Default)]
 pub(crate) struct Row {
     pub(crate) key: Vec<u8>,
+    /// The key on disk, if it differs from `key`.
+    pub(crate) encoded_key: Option<Vec<u8>>,
     pub(crate) value: Vec<u8>,
     /// The file offset of the value, or of its block if the block is compressed.
     pub(crate) offset: Option<u64>,

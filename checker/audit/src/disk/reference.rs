@@ -44,6 +44,7 @@ impl DiskContents {
                 rows: rows
                     .into_iter()
                     .map(|(key, value)| Row {
+                        encoded_key: None,
                         key,
                         value,
                         offset: None,

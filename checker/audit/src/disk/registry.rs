@@ -70,6 +70,7 @@ mod tests {
         let value = [&9_u64.to_be_bytes()[..], &[0, 1], &last.to_be_bytes()].concat();
         let offset = None;
         Row {
+            encoded_key: None,
             key,
             value,
             offset,

@@ -10,9 +10,9 @@ use rustc_hash::FxHasher;
 
 use super::diagnose::{LogBinding, RowBinding};
 use super::entries::is_envelope;
-use super::rows::{BOOKKEEPING, ENVELOPED, STAMP_BYTES, STATE, TOMBSTONE};
+use super::rows::{BOOKKEEPING, ENVELOPED, STATE, TOMBSTONE};
 use super::{Item, Node, Reader, Source};
-use crate::disk::{Data, DiskContents, parse_entry};
+use crate::disk::{Data, DiskContents, STAMP_BYTES, parse_entry};
 use crate::envelope::VALUE_HEADER_BYTES;
 
 impl Reader<'_> {

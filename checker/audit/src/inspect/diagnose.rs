@@ -255,7 +255,7 @@ impl Binding for RowBinding<'_> {
             ring.open(envelope, Self::PURPOSE, &aad).is_ok()
         };
         let mut rows = self.among.iter().flat_map(|table| &table.rows);
-        if let Some(from) = rows.find(|row| opens(self.header, &row.key)) {
+        if let Some(from) = rows.find(|row| opens(self.header, row.stored_key())) {
             let key = String::from_utf8_lossy(&from.key).into_owned();
             return Some(Diagnosis::new(
                 Anomaly::Moved,

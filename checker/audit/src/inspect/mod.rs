@@ -42,7 +42,7 @@ pub(crate) use listings::{ListedDisk, ListedRound};
 pub(crate) use missing::{Missing, Need};
 pub(crate) use occurrence::{Needle, Occurrence};
 pub(crate) use reader::Reader;
-pub(crate) use rows::{CLEAR, ENVELOPED, MALFORMED, STAMP_BYTES, STATE, shown, shown_user};
+pub(crate) use rows::{CLEAR, ENVELOPED, MALFORMED, STATE, shown, shown_user};
 pub(crate) use sidecar_states::{SYNCED_AFTER_NS, SidecarState};
 pub(crate) use state::{Newest, State};
 pub(crate) use tally::Tally;

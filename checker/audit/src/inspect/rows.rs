@@ -6,7 +6,7 @@ use keyquake_record::Place;
 use super::clock::WrittenAt;
 use super::diagnose::{Binding, Diagnosis, RowBinding};
 use super::{Content, Item, Node, Reader, Source};
-use crate::disk::{Row, Stamps, Table};
+use crate::disk::{Row, STAMP_BYTES, Stamps, Table};
 use crate::envelope::{Envelope, OVERHEAD_BYTES, VALUE_HEADER_BYTES};
 
 /// The key prefixes of the store's metadata rows, which have no timestamp and are never encrypted.
@@ -19,8 +19,6 @@ pub(crate) const BOOKKEEPING: [&[u8]; 6] = [
     b"_migpromote",
     b"!migstage|ready|",
 ];
-/// The size of the inverted commit timestamp that follows the user key in a row's key.
-pub(crate) const STAMP_BYTES: usize = 8;
 /// The anomaly reported for a row without a timestamp or a value header.
 pub(crate) const MALFORMED: Anomaly = Anomaly::RowMalformed;
 pub(crate) const TOMBSTONE: u8 = 0x01;
@@ -29,7 +27,17 @@ pub(crate) const STATE: u8 = 0x06;
 pub(crate) const CLEAR: u8 = 0x00;
 pub(crate) const ENVELOPED: u8 = 0x02;
 
+/// The start of the constant that a tombstone carries if garbage collection has replaced an internal row with it.
+const RETIRED: &[u8] = b"\0elastickv:";
+
 impl Row {
+    pub(crate) fn is_bookkeeping(&self) -> bool {
+        self.is_marked_as_metadata()
+            || BOOKKEEPING
+                .iter()
+                .any(|prefix| self.key.starts_with(prefix))
+    }
+
     /// Returns the row's stamp, which is the log index or the commit time of the write.
     fn stamp(&self) -> Option<u64> {
         let stamp = self.key.last_chunk::<STAMP_BYTES>()?;
@@ -50,7 +58,7 @@ impl Reader<'_> {
     ) {
         self.tally.counts(node, place).bare += table.bare;
         for row in &table.rows {
-            if BOOKKEEPING.iter().any(|prefix| row.key.starts_with(prefix)) {
+            if row.is_bookkeeping() {
                 self.tally.counts(node, place).bare += 1;
                 continue;
             }
@@ -95,7 +103,7 @@ impl Reader<'_> {
         match header[0] & STATE {
             _ if header[0] & TOMBSTONE != 0 => {
                 self.tally.counts(node, item.place).bare += 1;
-                if !body.is_empty() {
+                if !body.is_empty() && !body.starts_with(RETIRED) {
                     let key = shown(&row.key);
                     item.flaw = changed(format!("row {key} is marked as deleted but has a value"));
                 }
@@ -118,7 +126,7 @@ impl Reader<'_> {
                 }
             }
             ENVELOPED => {
-                let key = &row.key;
+                let key = row.stored_key();
                 self.envelope(node, item, body, &RowBinding { key, header, among });
             }
             state => {
@@ -161,7 +169,7 @@ fn opens_if_marked(node: &Node<'_>, row: &Row) -> bool {
     };
     let mut marked = header.to_vec();
     marked[0] |= ENVELOPED;
-    let aad = envelope.storage_aad(&marked, &row.key);
+    let aad = envelope.storage_aad(&marked, row.stored_key());
     let opened = node.ring.open(&envelope, RowBinding::PURPOSE, &aad);
     opened.is_ok()
 }

@@ -4,10 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use crate::disk::{DiskContents, Row, Stamps, Table};
+use crate::disk::{DiskContents, Row, STAMP_BYTES, Stamps, Table};
 
 use super::clock::Clock;
-use super::rows::{BOOKKEEPING, STAMP_BYTES};
 
 /// The directory of the state that a node serves. Directories that add a suffix to this name hold obsolete or
 /// unfinished databases.
@@ -114,7 +113,7 @@ impl<'a> State<'a> {
                 }
             }
             let is_own = |prefix: &&[u8]| row.key.starts_with(prefix);
-            if BOOKKEEPING.iter().any(is_own) || found.unlogged.iter().any(is_own) {
+            if row.is_bookkeeping() || found.unlogged.iter().any(is_own) {
                 continue;
             }
             let Some((key, stamp)) = row.key.split_last_chunk::<STAMP_BYTES>() else {

@@ -178,6 +178,7 @@ fn compares_lagging_replicas_with_each_other() {
 fn ignores_unlogged_rows() {
     let found = |node: u8| {
         let row = |user: &str, time: u64, value: u8| Row {
+            encoded_key: None,
             key: [user.as_bytes(), &(!time).to_be_bytes()].concat(),
             value: [&[0; 9][..], &[value]].concat(),
             offset: None,
@@ -237,12 +238,14 @@ fn later_writes_do_not_hide_earlier_differences() {
     // Each version is a timestamp and a value.
     let replica = |node: &str, versions: &[(u64, u8)], retained: u64| {
         let row = |(time, value): &(u64, u8)| Row {
+            encoded_key: None,
             key: [b"!redis|str|k", &(!time).to_be_bytes()[..]].concat(),
             value: [&[0; 9][..], &[*value]].concat(),
             offset: None,
             seq: *time,
         };
         let mark = Row {
+            encoded_key: None,
             key: RETAINED.into(),
             value: retained.to_le_bytes().to_vec(),
             offset: None,

@@ -70,6 +70,7 @@ mod tests {
 
     fn content(rows: &[(&str, u64)]) -> Content {
         let row = |(key, seq): &(&str, u64)| Row {
+            encoded_key: None,
             key: key.as_bytes().to_vec(),
             value: Vec::new(),
             offset: None,

@@ -43,6 +43,8 @@ pub(super) struct Live {
     backing: BTreeMap<u64, u64>,
     /// Logs below this number have already been flushed to tables.
     first_log: u64,
+    /// The name of the order of keys, which identifies their format.
+    pub(super) comparator: Option<Vec<u8>>,
     /// The highest next file number and the highest sequence number.
     pub(super) reached: (u64, u64),
 }
@@ -120,7 +122,7 @@ fn edit(record: &[u8], live: &mut Live) -> Read<()> {
     let (mut deleted, mut new) = (Vec::new(), Vec::new());
     while !cursor.is_done() {
         match cursor.varint()? {
-            COMPARATOR => _ = cursor.prefixed()?,
+            COMPARATOR => live.comparator = Some(cursor.prefixed()?.to_vec()),
             LOG_NUMBER => live.first_log = cursor.varint()?,
             NEXT_FILE => live.reached.0 = live.reached.0.max(cursor.varint()?),
             LAST_SEQUENCE => live.reached.1 = live.reached.1.max(cursor.varint()?),

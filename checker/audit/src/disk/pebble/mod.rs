@@ -17,6 +17,7 @@ mod tests;
 use std::hash::{DefaultHasher, Hasher};
 use std::path::{Path, PathBuf};
 
+use super::row_keys::COMPARATORS;
 use super::{Damage, DiskContents, DiskError, Row, Table, entries};
 use keyquake_record::Place;
 use listed::{EngineState, ListedTable};
@@ -38,6 +39,18 @@ pub(super) fn read(dir: &Path, is_state: bool, found: &mut DiskContents) {
     } else {
         Some((Live::none(), false))
     };
+    // Rows in an unknown format would be mistaken for damaged or plaintext ones.
+    if let Some(name) = manifest
+        .as_ref()
+        .and_then(|(live, _)| live.comparator.as_deref())
+        && !COMPARATORS.contains(&name)
+    {
+        let what = format!(
+            "the key format `{}` is not supported; use a keyquake version that supports it",
+            name.escape_ascii()
+        );
+        return found.form(dir, what);
+    }
     // A torn edit may have added a table, in which case the set of live files is unknown.
     let live = manifest
         .as_ref()
@@ -197,6 +210,7 @@ fn read_log(path: &Path, live: bool, found: &mut DiskContents) {
         table
             .rows
             .extend(batch.sets.into_iter().map(|(key, value, seq)| Row {
+                encoded_key: None,
                 key,
                 offset: Some(record.offset(value.start)),
                 value: record.bytes[value].to_vec(),

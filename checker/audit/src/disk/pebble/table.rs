@@ -263,6 +263,7 @@ impl<'a> Reader<'a> {
 
     fn row(&mut self, user: &[u8], value: Vec<u8>, offset: usize, seq: u64) {
         self.content.rows.push(Row {
+            encoded_key: None,
             key: user.to_vec(),
             value,
             offset: Some(offset as u64),

@@ -14,6 +14,9 @@ use super::{DiskContents, DiskError, Inflated, Row, Snapshot, Table, read_file};
 const HEADER_1: &[u8; 8] = b"EKVTHLC1";
 const HEADER_2: &[u8; 8] = b"EKVTHLC2";
 const STREAM: &[u8; 8] = b"EKVPBBL1";
+/// Like `STREAM`, but the rows end with an empty key and a SHA-256 digest.
+const TERMINATED_STREAM: &[u8; 8] = b"EKVPBBL2";
+const TERMINATOR_BYTES: usize = 8 + 32;
 const CRC_BYTES: usize = 4;
 /// The unit in which a file system writes cached data to disk.
 const PAGE_BYTES: usize = 4096;
@@ -73,12 +76,18 @@ fn stream(body: &[u8], is_unfinished: bool) -> Read<(Content, Option<String>)> {
         let cut = bundle::parse(&mut cursor, &mut content).err();
         return Ok((content, cut));
     }
-    if kind != STREAM {
+    if kind != STREAM && kind != TERMINATED_STREAM {
         return Err("unknown snapshot payload format".to_owned());
     }
     cursor.take(8)?;
     while !cursor.is_done() {
         let start = cursor.at();
+        let rest = &body[start..];
+        // A file that was being received may already have its checksum.
+        let is_end = rest.starts_with(&[0; 8]) && rest.len() <= TERMINATOR_BYTES + CRC_BYTES;
+        if kind == TERMINATED_STREAM && is_end {
+            break;
+        }
         let row = item(&mut cursor).and_then(|key| Ok((key, item(&mut cursor)?)));
         let (key, value) = match row {
             Ok((key, value)) => (key.to_vec(), value.to_vec()),
@@ -99,6 +108,7 @@ fn stream(body: &[u8], is_unfinished: bool) -> Read<(Content, Option<String>)> {
         }
         let offset = Some((cursor.at() - value.len()) as u64);
         content.rows.push(Row {
+            encoded_key: None,
             key,
             value,
             offset,
@@ -272,6 +282,19 @@ mod tests {
             assert_eq!(found, rows);
             let at = new.rows[0].offset.unwrap() as usize;
             assert_eq!(file[at], b'v');
+        }
+    }
+
+    #[test]
+    fn terminator_is_not_a_row() {
+        let mut body = complete_snapshot(&version_2(1, 48), &[(b"key", b"value")]);
+        body.truncate(body.len() - CRC_BYTES);
+        let magic = version_2(1, 48).len();
+        body[magic..magic + 8].copy_from_slice(TERMINATED_STREAM);
+        body.extend([0; 8].into_iter().chain([0xab; 32]));
+        for is_unfinished in [false, true] {
+            let (content, cut) = stream(&body, is_unfinished).unwrap();
+            assert_eq!((content.rows.len(), cut), (1, None));
         }
     }
 
