@@ -191,11 +191,9 @@ async fn add(protocol: &OperatorProtocol<'_>, change: MemberChange) -> Answer {
     if let Err(error) = context.run.cluster.restart(node, joining).await {
         return Answer::failed(error.to_string());
     }
-    // A majority may need the new voter. The cluster has no leader until that voter responds, and the voter may need a
-    // leader to finish starting.
-    if change == MemberChange::AddVoter {
-        wait_until_applied(context, node, 0).await;
-    }
+    // The leader may ask the node for its capabilities. A majority may also need a new voter: the cluster has no leader
+    // until that voter responds, and the voter may need a leader to finish starting.
+    wait_until_applied(context, node, 0).await;
     let response = context.operator.member(change, spec).await;
     if response.outcome != Outcome::Accepted {
         if matches!(response.outcome, Outcome::Refused(_)) && lacks_compression(context, node).await
