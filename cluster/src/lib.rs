@@ -24,6 +24,7 @@ mod heal;
 pub mod journal;
 mod kms;
 mod kms_server;
+mod libraries;
 mod matrix;
 mod network;
 mod proc;
@@ -46,6 +47,7 @@ pub use kms::{
     KMS_RECORD_FILE, Kms, KmsCounts, KmsErrorSlot, KmsFailure, KmsKey, KmsKind, KmsProbe,
 };
 pub use kms_server::KmsServer;
+pub use libraries::place_libraries;
 pub use lossy_switch::{Affected, Diversion, Impairment, LinkCounts, PacketSwitch, check_devices};
 pub use matrix::Matrix;
 pub use network::{

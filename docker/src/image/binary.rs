@@ -6,6 +6,8 @@ use std::fs;
 use std::os::raw::{c_int, c_void};
 use std::path::{Path, PathBuf};
 
+use keyquake_cluster::place_libraries;
+
 use crate::error::{DockerError, io};
 
 /// The path of keyquake's own executable in its images.
@@ -29,9 +31,8 @@ pub(crate) fn suite_files() -> Result<Files, DockerError> {
     };
     // Unlike the executable's path, this stays valid if keyquake is upgraded during a campaign.
     let mut files = Files::from([(PathBuf::from(OWN), read(Path::new("/proc/self/exe"))?)]);
-    for library in libraries() {
-        let content = read(&library)?;
-        files.insert(library, content);
+    for (inside, library) in place_libraries(&libraries()) {
+        files.insert(inside, read(&library)?);
     }
     Ok(files)
 }

@@ -8,6 +8,7 @@ use std::process::Command;
 
 use anyhow::{Context, bail};
 use cpio::newc;
+use keyquake_cluster::place_libraries;
 use sha2::{Digest, Sha256};
 
 use super::kernel::{Kernel, read_module};
@@ -54,10 +55,10 @@ impl Image {
         let read = |path: &Path| {
             fs::read(path).with_context(|| format!("failed to read {}", path.display()))
         };
-        for library in libraries {
-            hash.update(library.as_os_str().as_encoded_bytes());
+        for (inside, library) in place_libraries(&Vec::from_iter(libraries)) {
+            hash.update(inside.as_os_str().as_encoded_bytes());
             hash.update(read(&library)?);
-            files.insert(library.clone(), library);
+            files.insert(inside, library);
         }
         modules.iter().for_each(|module| hash.update(module));
         hash.update(read(&kernel.image)?);
