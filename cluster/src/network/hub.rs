@@ -34,7 +34,8 @@ pub(super) async fn build() -> Result<(), NetworkError> {
 pub(super) async fn try_build() -> Result<(), NetworkError> {
     build().await?;
     let pair = LinkVeth::new("kq-try", "kq-try-peer").build();
-    let request = open()?.handle.link().add(pair).execute();
+    let netlink = open()?;
+    let request = netlink.handle.link().add(pair).execute();
     request
         .await
         .map_err(refused(|| "create a veth pair".into()))
