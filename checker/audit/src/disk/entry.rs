@@ -10,8 +10,11 @@ const VERSION: u8 = 0x01;
 const HEADER_BYTES: usize = 9;
 /// `entry_type` of a proposal by a client or an operator.
 const NORMAL: i32 = 0;
-/// The highest opcode that the audit knows.
+/// The highest opcode of requests, leases and key changes.
 const OPCODE_MAX: u8 = 0x05;
+/// The opcodes of elastickv's housekeeping, which changes no key and no client's row. They advance the read watermark,
+/// record the members' capabilities (`0x2e` and `0x66`), and retire internal rows (`0x46` and `0x56`).
+const HOUSEKEEPING: [u8; 5] = [0x17, 0x2e, 0x46, 0x56, 0x66];
 /// Early releases wrote requests without an opcode, so they start with one of these protobuf tags.
 pub(crate) const LEGACY_TAGS: [u8; 5] = [0x08, 0x0a, 0x10, 0x18, 0x22];
 
@@ -39,10 +42,9 @@ pub(crate) enum Data {
 
 /// Returns the opcode of a plaintext proposal if the audit does not know it.
 pub(crate) fn unknown_opcode(payload: &[u8]) -> Option<u8> {
-    payload
-        .first()
-        .copied()
-        .filter(|opcode| *opcode > OPCODE_MAX && !LEGACY_TAGS.contains(opcode))
+    payload.first().copied().filter(|opcode| {
+        *opcode > OPCODE_MAX && !LEGACY_TAGS.contains(opcode) && !HOUSEKEEPING.contains(opcode)
+    })
 }
 
 /// Decodes an entry and checks that its index matches the index in its row key.

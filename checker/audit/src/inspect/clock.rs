@@ -21,6 +21,7 @@ const ONE_PHASE: i32 = 0;
 const COMMIT: i32 = 2;
 /// The key prefix of a mutation that writes nothing and only carries a transaction's timestamps.
 const TRANSACTION: &[u8] = b"!txn|meta|";
+const METADATA_VERSION_MAX: u8 = 5;
 
 /// The key prefix of uncommitted transaction rows. The committed rows have a different timestamp.
 pub(crate) const UNCOMMITTED: &[u8] = b"!txn|";
@@ -89,6 +90,8 @@ pub(crate) struct Clock {
     /// The number of plaintext values for which it is unknown whether they were written before or after storage
     /// encryption was enabled ([`WrittenAt::Unknown`]).
     pub(crate) unplaced: u64,
+    /// An unknown version of transaction metadata, which hides when a transaction's rows were written.
+    pub(crate) unknown_metadata: Option<u8>,
 }
 
 impl Clock {
@@ -112,10 +115,13 @@ impl Clock {
             });
             self.decrypted.extend(opened.is_some().then_some(identity));
             let payload = opened.as_ref().map_or(&payload[..], |plain| &plain[..]);
-            if unknown_opcode(payload).is_some() {
+            let requests = requests(payload);
+            let unknown = requests.iter().find_map(Request::unknown_metadata);
+            self.unknown_metadata = self.unknown_metadata.or(unknown);
+            if unknown.or(unknown_opcode(payload)).is_some() {
                 self.unreadable.insert(entry.index);
             }
-            for (time, writes) in times(payload) {
+            for (time, writes) in times(&requests) {
                 let of = if writes {
                     &mut self.indexes
                 } else {
@@ -181,9 +187,22 @@ impl Clock {
     }
 }
 
-/// Returns every timestamp that a proposal may assign to rows, and whether the proposal writes those rows (`true`) or
-/// only locks them.
-fn times(payload: &[u8]) -> Vec<(u64, bool)> {
+impl Request {
+    fn metadata(&self) -> impl Iterator<Item = &[u8]> {
+        let all = self.mutations.iter();
+        all.filter(|mutation| mutation.key.starts_with(TRANSACTION))
+            .map(|mutation| &mutation.value[..])
+    }
+
+    /// Returns the version of a transaction's metadata, which is its first mutation, if the audit does not know it.
+    fn unknown_metadata(&self) -> Option<u8> {
+        let version = *self.metadata().next()?.first()?;
+        (self.is_transaction && version > METADATA_VERSION_MAX).then_some(version)
+    }
+}
+
+/// Returns the requests in a proposal.
+fn requests(payload: &[u8]) -> Vec<Request> {
     let requests = match payload.split_first() {
         Some((&ONE_REQUEST, request)) => Request::decode(request).map(|request| vec![request]),
         Some((&BATCH, command)) => Command::decode(command).map(|command| command.requests),
@@ -192,26 +211,28 @@ fn times(payload: &[u8]) -> Vec<(u64, bool)> {
         }
         _ => return Vec::new(),
     };
+    requests.unwrap_or_default()
+}
+
+/// Returns every timestamp that the requests may assign to rows, and whether they write those rows (`true`) or only
+/// lock them.
+fn times(requests: &[Request]) -> Vec<(u64, bool)> {
     let mut times = Vec::new();
-    for request in requests.unwrap_or_default() {
+    for request in requests {
         let is_transaction_start =
             request.is_transaction && [ONE_PHASE, COMMIT].contains(&request.phase);
         if !is_transaction_start {
             times.push((request.time, !request.is_transaction));
         }
-        let of_transaction = request
-            .mutations
-            .iter()
-            .filter(|mutation| mutation.key.starts_with(TRANSACTION));
-        let committed = of_transaction.filter_map(|mutation| committed_at(&mutation.value));
+        let committed = request.metadata().filter_map(committed_at);
         times.extend(committed.map(|time| (time, true)));
     }
     times.retain(|(time, _)| *time != 0);
     times
 }
 
-/// Parses the commit time from transaction metadata, which is either `1 ‖ time to live BE64 ‖ commit BE64 ‖ …` or `2
-/// ‖ flags ‖ length BE64 ‖ primary key ‖ the fields selected by the flags`.
+/// Parses the commit time from transaction metadata, which is `1 ‖ time to live BE64 ‖ commit BE64 ‖ …` in version 1, and
+/// `version ‖ flags ‖ length BE64 ‖ primary key ‖ the fields selected by the flags ‖ …` in later ones.
 fn committed_at(meta: &[u8]) -> Option<u64> {
     let number = |at: usize| {
         let bytes = meta.get(at..at.checked_add(8)?)?;
@@ -219,7 +240,7 @@ fn committed_at(meta: &[u8]) -> Option<u64> {
     };
     match meta {
         [1, ..] => number(9),
-        [2, flags, ..] if flags & 0x02 != 0 => {
+        [2..=METADATA_VERSION_MAX, flags, ..] if flags & 0x02 != 0 => {
             let key = usize::try_from(number(2)?).ok()?;
             let lives = if flags & 0x01 != 0 { 8 } else { 0 };
             number(10_usize.checked_add(key)?.checked_add(lives)?)
@@ -343,6 +364,34 @@ mod tests {
             WrittenAt::Unknown,
             "the unknown entry may have written it"
         );
-        assert!(times(b"\x00\xff\xff").is_empty());
+        assert!(super::requests(b"\x00\xff\xff").is_empty());
+    }
+
+    #[test]
+    fn reads_or_reports_every_version_of_transaction_metadata() {
+        for version in 2..=METADATA_VERSION_MAX + 1 {
+            let meta = [
+                &[version, 2][..],
+                &1_u64.to_be_bytes(),
+                b"k",
+                &80_u64.to_be_bytes(),
+                &[7; 16],
+            ]
+            .concat();
+            let payload = [
+                &[ONE_REQUEST][..],
+                &request(50, ONE_PHASE, &meta).encode_to_vec(),
+            ]
+            .concat();
+            let log = Log {
+                path: "wal".into(),
+                entries: vec![entry(5, payload)],
+            };
+            let mut clock = Clock::default();
+            clock.read(&[log], &Keyring::default());
+            let is_known = version <= METADATA_VERSION_MAX;
+            assert_eq!(clock.index(80), is_known.then_some(5));
+            assert_eq!(clock.unknown_metadata, (!is_known).then_some(version));
+        }
     }
 }

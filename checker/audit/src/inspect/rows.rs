@@ -5,6 +5,7 @@ use keyquake_record::Place;
 
 use super::clock::WrittenAt;
 use super::diagnose::{Binding, Diagnosis, RowBinding};
+use super::unknown_formats::UnknownFormat;
 use super::{Content, Item, Node, Reader, Source};
 use crate::disk::{Row, STAMP_BYTES, Stamps, Table};
 use crate::envelope::{Envelope, OVERHEAD_BYTES, VALUE_HEADER_BYTES};
@@ -38,6 +39,12 @@ impl Row {
                 .any(|prefix| self.key.starts_with(prefix))
     }
 
+    /// Checks whether garbage collection has replaced this version, which each node then removes in its own time.
+    pub(crate) fn is_retired(&self) -> bool {
+        let parts = self.value.split_at_checked(VALUE_HEADER_BYTES);
+        parts.is_some_and(|(header, body)| header[0] & TOMBSTONE != 0 && body.starts_with(RETIRED))
+    }
+
     /// Returns the row's stamp, which is the log index or the commit time of the write.
     fn stamp(&self) -> Option<u64> {
         let stamp = self.key.last_chunk::<STAMP_BYTES>()?;
@@ -57,6 +64,11 @@ impl Reader<'_> {
         items: &mut Vec<Item<'l>>,
     ) {
         self.tally.counts(node, place).bare += table.bare;
+        if let Some(version) = self.clock(node.group).unknown_metadata {
+            self.tally
+                .unknown_formats
+                .add(UnknownFormat::Transaction(version));
+        }
         for row in &table.rows {
             if row.is_bookkeeping() {
                 self.tally.counts(node, place).bare += 1;
@@ -103,7 +115,7 @@ impl Reader<'_> {
         match header[0] & STATE {
             _ if header[0] & TOMBSTONE != 0 => {
                 self.tally.counts(node, item.place).bare += 1;
-                if !body.is_empty() && !body.starts_with(RETIRED) {
+                if !body.is_empty() && !row.is_retired() {
                     let key = shown(&row.key);
                     item.flaw = changed(format!("row {key} is marked as deleted but has a value"));
                 }

@@ -50,7 +50,7 @@ pub(crate) struct State<'a> {
     pub(crate) applied: u64,
     /// The newest version of each user key.
     pub(crate) rows: BTreeMap<&'a [u8], Newest<'a>>,
-    /// The keys written after the applied index whose previous version may have been garbage-collected.
+    /// The keys whose version at the applied index may have been garbage-collected or overwritten.
     pub(crate) unknown: BTreeSet<&'a [u8]>,
 }
 
@@ -120,6 +120,10 @@ impl<'a> State<'a> {
                 continue;
             };
             let stamp = !u64::from_be_bytes(*stamp);
+            // A row at stamp 0 is overwritten in place, and so is a retired one. Their earlier values are lost.
+            if found.stamps == Stamps::Clock && (stamp == 0 || row.is_retired()) {
+                unknown.insert(key);
+            }
             if is_later(stamp) {
                 if stamp <= versions_since {
                     unknown.insert(key);

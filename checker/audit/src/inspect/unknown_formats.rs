@@ -7,7 +7,7 @@
 //! - An unknown log entry header, or an unknown first byte of a payload that must be encrypted, affects all of these
 //!   and ENC-BOUNDARY.
 //! - An unknown opcode in a decrypted entry, or before the Raft cutover, makes CONV, ENC-ROTATE and ROL-STARTUP-ROTATE
-//!   inconclusive.
+//!   inconclusive. So does an unknown version of transaction metadata.
 //!
 //! An envelope that decrypts once its version and flag are restored violates ENC-OPEN, as do any other bytes in an
 //! encrypted row. A readable client value, or at most 16 bytes, in place of an envelope is a violation too.
@@ -40,6 +40,8 @@ pub(super) enum UnknownFormat {
     },
     /// The first byte of a proposal that was decrypted, or that need not be encrypted.
     Opcode(u8),
+    /// The version of a transaction's metadata in the log.
+    Transaction(u8),
     /// The first byte of a payload that must be encrypted. It may be a new envelope or a new plaintext proposal.
     Payload(u8),
     /// The first byte of a log entry.
@@ -93,7 +95,10 @@ impl UnknownFormat {
     /// Returns whether data in this format could hide a violation of an invariant.
     fn affects(self, invariant: Invariant) -> bool {
         use Invariant as I;
-        let may_be_envelope = !matches!(self, UnknownFormat::Opcode(_));
+        let may_be_envelope = !matches!(
+            self,
+            UnknownFormat::Opcode(_) | UnknownFormat::Transaction(_)
+        );
         match invariant {
             // These relate rows to the log entries that wrote them.
             I::Conv | I::EncRotate => true,
@@ -136,6 +141,9 @@ impl fmt::Display for UnknownFormat {
                 flag.map_or(Ok(()), |flag| write!(f, " with flag {flag:#04x}"))
             }
             UnknownFormat::Opcode(byte) => write!(f, "log opcode {byte:#04x}"),
+            UnknownFormat::Transaction(byte) => {
+                write!(f, "transaction metadata version {byte:#04x}")
+            }
             UnknownFormat::Payload(byte) => write!(f, "log opcode or envelope version {byte:#04x}"),
             UnknownFormat::EntryHeader(byte) => write!(f, "log entry header {byte:#04x}"),
         }

@@ -33,8 +33,14 @@ pub struct Real {
 
 impl Real {
     pub fn intact() -> Real {
+        Real::unpack("elastickv")
+    }
+
+    pub fn unpack(fixture: &str) -> Real {
         let dir = tempfile::tempdir().unwrap();
-        let packed = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/elastickv");
+        let packed = Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join("tests/fixtures")
+            .join(fixture);
         for (path, bytes) in bytes_below(&packed) {
             let below = path.strip_prefix(&packed).unwrap().with_extension("");
             let target = dir.path().join(below);
@@ -83,6 +89,14 @@ impl Real {
 
     pub fn subject(&self) -> Subject {
         Subject {
+            canaries: Some(self.canaries()),
+            ..self.subject_without_history(STORAGE_CUTOVER, RAFT_CUTOVER)
+        }
+    }
+
+    /// Takes the log indexes of both cutovers.
+    pub fn subject_without_history(&self, storage: u64, raft: u64) -> Subject {
+        Subject {
             kek: Some(self.dir.path().join("kek")),
             nodes: vec![NodePaths {
                 name: "n1".to_owned(),
@@ -93,10 +107,10 @@ impl Real {
             kms_record: None,
             former_members: Vec::new(),
             reported_cutovers: ReportedCutovers {
-                storage: Some(STORAGE_CUTOVER),
-                raft: Some(RAFT_CUTOVER),
+                storage: Some(storage),
+                raft: Some(raft),
             },
-            canaries: Some(self.canaries()),
+            canaries: None,
             encrypts_itself: false,
             evidence: None,
         }
@@ -107,7 +121,7 @@ impl Real {
     }
 }
 
-fn findings(audit: &Audit) -> Vec<&Violation> {
+pub fn findings(audit: &Audit) -> Vec<&Violation> {
     let all = audit.invariants.iter();
     all.flat_map(|one| &one.findings).collect()
 }

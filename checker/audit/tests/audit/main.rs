@@ -7,6 +7,7 @@ mod clean;
 mod compression;
 mod elastickv;
 mod epochs;
+mod escaped_keys;
 mod evidence;
 mod exercised;
 mod fixture;

@@ -89,6 +89,17 @@ fn unknown_log_payload_is_inconclusive() {
 }
 
 #[test]
+fn housekeeping_entries_are_known_but_must_be_encrypted() {
+    let entry = |_: &Disks| [&[0x46][..], &[7; 60]].concat();
+    let early = with_payload(RAFT_CUTOVER - 1, entry);
+    assert_eq!(early.verdict, Verdict::Valid, "{early}");
+    assert_eq!(
+        anomalies_of(&with_payload(INDEX, entry)),
+        ["clear-above-cutover"]
+    );
+}
+
+#[test]
 fn unknown_entry_header_is_inconclusive() {
     let disks = Disks::intact();
     let mut entry = disks.entry(INDEX, b"?");
