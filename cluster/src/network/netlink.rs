@@ -76,7 +76,7 @@ impl Netlink {
         to: Ipv4Addr,
         own: Ipv4Addr,
     ) -> Result<(), NetworkError> {
-        let mut route = RouteMessageBuilder::<Ipv4Addr>::new()
+        let mut route = RouteMessageBuilder::<Ipv4Addr>::new_static()
             .destination_prefix(to, 32)
             .output_interface(index)
             .pref_source(own)
