@@ -153,10 +153,10 @@ pub fn signal(child: &Child, name: &str) {
 
 /// Returns the path of the binary under test.
 pub fn binary() -> &'static Path {
-    // Cargo puts test executables into `deps`, one level below the binaries.
+    // Cargo puts test executables into `build/PACKAGE/HASH/out`, next to the binaries.
     static BINARY: LazyLock<PathBuf> = LazyLock::new(|| {
         let test = std::env::current_exe().expect("the path of the test executable");
-        let profile = test.ancestors().nth(2).expect("the build directory");
+        let profile = test.ancestors().nth(5).expect("the build directory");
         profile.join("keyquake")
     });
     &BINARY
