@@ -300,7 +300,6 @@ fn every_fault_and_step_has_a_section() {
 /// to include other modules.
 const KNOWN_CYCLES: &[(&str, &str)] = &[
     ("checker/audit/src", "checks inspect keyring nonces"),
-    ("checker/audit/src/inspect", "reader rows state"),
     ("checker/elle-rs/src", "graph levels txn"),
     ("checker/elle-rs/src/history", "file stream"),
     ("checker/elle-rs/src/txn", "graph_check schedule"),

@@ -126,7 +126,7 @@ proptest! {
             for (tag, attribute) in [("testcase", "name"), ("failure", "message")] {
                 let elements = document.descendants().filter(|node| node.has_tag_name(tag));
                 let values = Vec::from_iter(elements.filter_map(|node| node.attribute(attribute)));
-                prop_assert_eq!(values, [on_one_line(&text)]);
+                prop_assert_eq!(values, [visible(&text).replace('\t', " ")]);
             }
         }
     }
