@@ -13,7 +13,7 @@ tier=$1
 shift
 
 tools=$PWD/target/tools
-PATH=$PATH:$tools/nextest/bin:$tools/moto/bin:$tools/vault/bin
+PATH=$tools/moto/bin:$PATH:$tools/nextest/bin:$tools/vault/bin
 # The nextest filterset of the tests to run, and the reason for each group of tests that it excludes.
 selected='all()'
 skipped=()
@@ -135,7 +135,8 @@ if [ "$tier" = slow ]; then
 fi
 # The seeded bugs and plans that need a KMS. They may use either server.
 kms_plans='binary(live-plans) & test(/kms|old-kek-destroyed/)'
-has moto_server || install_moto ||
+# The tests import moto and patch it, so they need the pinned release and its own interpreter.
+[ -x "$tools/moto/bin/moto_server" ] || install_moto ||
     missing "test(/^aws::|^key_lifecycle::.*moto/) | ($kms_plans)" \
         "moto could not be installed (on Debian: apt-get install python3-venv)"
 has vault || conda_install vault vault=2.0.1 ||
