@@ -24,26 +24,38 @@ fn open(path: &std::path::Path) -> File {
 }
 
 /// Writes through a shared mapping, and calls `msync` if `sync` is set.
+///
+/// A child does this, as a node would. `munmap` waits for the disk's server while it holds the lock of the address
+/// space, which is a deadlock if the server shares that space and needs memory.
 fn write_mapped(file: &File, at: usize, bytes: &[u8], sync: bool) {
     let length = 8192;
-    // SAFETY: the mapping has the same length as the file and is unmapped before the file is closed.
+    let protection = libc::PROT_READ | libc::PROT_WRITE;
+    let (anywhere, descriptor) = (std::ptr::null_mut(), file.as_raw_fd());
+    let mut status = 0;
+    // SAFETY: the child only makes system calls and writes to the mapping, which has the same length as the file.
     unsafe {
-        let protection = libc::PROT_READ | libc::PROT_WRITE;
-        let map = libc::mmap(
-            std::ptr::null_mut(),
-            length,
-            protection,
-            libc::MAP_SHARED,
-            file.as_raw_fd(),
-            0,
-        );
-        assert_ne!(map, libc::MAP_FAILED);
-        std::ptr::copy_nonoverlapping(bytes.as_ptr(), map.cast::<u8>().add(at), bytes.len());
-        if sync {
-            assert_eq!(libc::msync(map, length, libc::MS_SYNC), 0);
+        let child = libc::fork();
+        if child == 0 {
+            let map = libc::mmap(
+                anywhere,
+                length,
+                protection,
+                libc::MAP_SHARED,
+                descriptor,
+                0,
+            );
+            std::ptr::copy_nonoverlapping(bytes.as_ptr(), map.cast::<u8>().add(at), bytes.len());
+            let synced = if sync {
+                libc::msync(map, length, libc::MS_SYNC)
+            } else {
+                0
+            };
+            libc::_exit(synced | libc::munmap(map, length));
         }
-        assert_eq!(libc::munmap(map, length), 0);
+        assert!(child > 0);
+        assert_eq!(libc::waitpid(child, &raw mut status, 0), child);
     }
+    assert_eq!(status, 0);
 }
 
 #[test]
