@@ -6,7 +6,7 @@ use std::path::Path;
 use keyquake_record::Place;
 
 use super::etcd::{snap, wal};
-use super::{DiskContents, Entry, Log, Row, Stamps, entries, entry, pebble, read_file};
+use super::{DiskContents, Entry, Log, Stamps, entries, entry, pebble, read_file};
 
 /// The file that records which Raft library wrote the data directory. The reference store also has this file.
 const ENGINE: &str = "raft-engine";
@@ -68,11 +68,7 @@ pub(super) fn read_logs(data_dir: &Path) -> DiskContents {
 /// Reads everything except the Raft log.
 pub(super) fn read_rest(data_dir: &Path, mut found: DiskContents) -> DiskContents {
     found.read_dir(data_dir, Part::Rest);
-    let snapshots = found.snapshots.iter_mut().map(|one| &mut one.table);
-    let tables = found.tables.iter_mut().chain(&mut found.table_logs);
-    let all = tables.chain(&mut found.partial_snapshots).chain(snapshots);
-    all.flat_map(|table| &mut table.rows)
-        .for_each(Row::decode_key);
+    found.decode_keys();
     found
 }
 

@@ -66,7 +66,6 @@ impl DiskError {
     }
 }
 
-#[derive(Default)]
 pub(crate) struct Row {
     pub(crate) key: Vec<u8>,
     /// The key on disk, if it differs from `key`.
@@ -189,6 +188,8 @@ pub(crate) struct DiskContents {
     pub(crate) stamps: Stamps,
     /// The key prefixes of rows that each process writes locally, and that therefore differ between nodes.
     pub(crate) unlogged: &'static [&'static [u8]],
+    /// The live database, if its manifest says that its [keys](row_keys) are not encoded.
+    pub(crate) in_first_key_format: Option<PathBuf>,
     pub(crate) damage: Vec<Damage>,
     /// Intact tables that do not match the engine's manifest, each with a description of the mismatch.
     pub(crate) mismatched_tables: Vec<(PathBuf, String)>,

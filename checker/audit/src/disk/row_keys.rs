@@ -5,16 +5,14 @@
 //! | version of a value | `key ‖ stamp` | `0x01 ‖ key ‖ 0x00 0x01 ‖ stamp`, with `0xff` after each zero of the key |
 //! | metadata | `name` | `0x00 ‖ name` |
 //!
-//! Each row is decoded by itself, because an unfinished database may have no manifest that names its format. No key
-//! that a workload writes starts with either byte.
+//! The live database's manifest names its format. Snapshots and unfinished databases may come from another release,
+//! so the first byte of each of their keys decides.
 
-use super::Row;
+use super::{DiskContents, Row, Table};
 
-/// The names that a manifest gives to the two formats.
-pub(super) const COMPARATORS: [&[u8]; 2] = [
-    b"leveldb.BytewiseComparator",
-    b"elastickv.mvcc.memcomparable.v2",
-];
+/// The name that a manifest gives to the first format.
+pub(super) const FIRST_FORMAT: &[u8] = b"leveldb.BytewiseComparator";
+pub(super) const SECOND_FORMAT: &[u8] = b"elastickv.mvcc.memcomparable.v2";
 /// The size of the inverted commit timestamp that follows the user key in a row's key.
 pub(crate) const STAMP_BYTES: usize = 8;
 const METADATA: u8 = 0x00;
@@ -22,8 +20,22 @@ const VERSION: u8 = 0x01;
 const TERMINATOR: [u8; 2] = [0x00, 0x01];
 const AFTER_ZERO: u8 = 0xff;
 
+impl DiskContents {
+    pub(super) fn decode_keys(&mut self) {
+        let first_format = self.in_first_key_format.as_deref();
+        let is_encoded =
+            |table: &&mut Table| first_format.is_none_or(|dir| !table.path.starts_with(dir));
+        let snapshots = self.snapshots.iter_mut().map(|one| &mut one.table);
+        let tables = self.tables.iter_mut().chain(&mut self.table_logs);
+        let all = tables.chain(&mut self.partial_snapshots).chain(snapshots);
+        all.filter(is_encoded)
+            .flat_map(|table| &mut table.rows)
+            .for_each(Row::decode_key);
+    }
+}
+
 impl Row {
-    pub(super) fn decode_key(&mut self) {
+    fn decode_key(&mut self) {
         if let Some(key) = decode(&self.key) {
             self.encoded_key = Some(std::mem::replace(&mut self.key, key));
         }
@@ -63,11 +75,18 @@ fn decode(stored: &[u8]) -> Option<Vec<u8>> {
 mod tests {
     use super::*;
 
-    fn decoded(stored: &[u8]) -> Row {
-        let mut row = Row {
+    fn row(stored: &[u8]) -> Row {
+        Row {
             key: stored.to_vec(),
-            ..Row::default()
-        };
+            encoded_key: None,
+            value: Vec::new(),
+            offset: None,
+            seq: 0,
+        }
+    }
+
+    fn decoded(stored: &[u8]) -> Row {
+        let mut row = row(stored);
         row.decode_key();
         assert_eq!(row.stored_key(), stored);
         row
@@ -88,6 +107,22 @@ mod tests {
             assert_eq!(decoded(second).key, first);
             assert_eq!(decoded(second).is_marked_as_metadata(), second[0] == 0);
         }
+    }
+
+    #[test]
+    fn a_user_key_of_the_first_format_may_start_with_zero() {
+        let table = |path: &str| Table {
+            rows: vec![row(b"\x00key12345678")],
+            ..Table::at(path.as_ref(), true)
+        };
+        let mut found = DiskContents {
+            tables: vec![table("fsm.db/1.sst"), table("fsm.db.restore/1.sst")],
+            in_first_key_format: Some("fsm.db".into()),
+            ..DiskContents::default()
+        };
+        found.decode_keys();
+        assert!(!found.tables[0].rows[0].is_marked_as_metadata());
+        assert!(found.tables[1].rows[0].is_marked_as_metadata());
     }
 
     #[test]

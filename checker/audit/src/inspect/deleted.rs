@@ -10,7 +10,7 @@ use rustc_hash::FxHasher;
 
 use super::diagnose::{LogBinding, RowBinding};
 use super::entries::is_envelope;
-use super::rows::{BOOKKEEPING, ENVELOPED, STATE, TOMBSTONE};
+use super::rows::{ENVELOPED, STATE, TOMBSTONE, is_bookkeeping_key};
 use super::{Item, Node, Reader, Source};
 use crate::disk::{Data, DiskContents, STAMP_BYTES, parse_entry};
 use crate::envelope::VALUE_HEADER_BYTES;
@@ -42,12 +42,11 @@ impl Reader<'_> {
     }
 
     fn deleted_row(&mut self, node: &Node<'_>, item: &mut Item<'_>, key: &[u8], value: &[u8]) {
-        let is_own = BOOKKEEPING.iter().any(|prefix| key.starts_with(prefix));
         let Some((header, body)) = value.split_at_checked(VALUE_HEADER_BYTES) else {
             return;
         };
         let is_sealed = header[0] & STATE == ENVELOPED && header[0] & TOMBSTONE == 0;
-        if is_own || !is_sealed {
+        if is_bookkeeping_key(key) || !is_sealed {
             return;
         }
         if let Some(stamp) = key.last_chunk::<STAMP_BYTES>() {

@@ -9,6 +9,7 @@ use super::clock::Clock;
 use super::diagnose::Diagnosis;
 use super::state::{KnownIndex, State};
 use super::tally::Tally;
+use super::unknown_formats::UnknownFormat;
 use super::{DiskSnapshot, Known, Missing, Node, Occurrence};
 use crate::disk::{DiskContents, Stamps, Table};
 use crate::nonces::NonceSet;
@@ -74,6 +75,11 @@ impl<'a> Reader<'a> {
         }
         for gap in &found.gaps {
             self.tally.gap(node, gap);
+        }
+        if let Some(version) = self.clock(node.group).unknown_metadata {
+            self.tally
+                .unknown_formats
+                .add(UnknownFormat::Transaction(version));
         }
         let cuts = found.cuts.iter().map(|cut| format!("{}: {cut}", node.name));
         self.tally.of(node).cuts.extend(cuts);

@@ -5,13 +5,12 @@ use keyquake_record::Place;
 
 use super::clock::WrittenAt;
 use super::diagnose::{Binding, Diagnosis, RowBinding};
-use super::unknown_formats::UnknownFormat;
 use super::{Content, Item, Node, Reader, Source};
 use crate::disk::{Row, STAMP_BYTES, Stamps, Table};
 use crate::envelope::{Envelope, OVERHEAD_BYTES, VALUE_HEADER_BYTES};
 
 /// The key prefixes of the store's metadata rows, which have no timestamp and are never encrypted.
-pub(crate) const BOOKKEEPING: [&[u8]; 6] = [
+const BOOKKEEPING: [&[u8]; 6] = [
     b"_meta_",
     b"!encryption|",
     // The progress of range migrations.
@@ -31,12 +30,13 @@ pub(crate) const ENVELOPED: u8 = 0x02;
 /// The start of the constant that a tombstone carries if garbage collection has replaced an internal row with it.
 const RETIRED: &[u8] = b"\0elastickv:";
 
+pub(super) fn is_bookkeeping_key(key: &[u8]) -> bool {
+    BOOKKEEPING.iter().any(|prefix| key.starts_with(prefix))
+}
+
 impl Row {
     pub(crate) fn is_bookkeeping(&self) -> bool {
-        self.is_marked_as_metadata()
-            || BOOKKEEPING
-                .iter()
-                .any(|prefix| self.key.starts_with(prefix))
+        self.is_marked_as_metadata() || is_bookkeeping_key(&self.key)
     }
 
     /// Checks whether garbage collection has replaced this version, which each node then removes in its own time.
@@ -64,11 +64,6 @@ impl Reader<'_> {
         items: &mut Vec<Item<'l>>,
     ) {
         self.tally.counts(node, place).bare += table.bare;
-        if let Some(version) = self.clock(node.group).unknown_metadata {
-            self.tally
-                .unknown_formats
-                .add(UnknownFormat::Transaction(version));
-        }
         for row in &table.rows {
             if row.is_bookkeeping() {
                 self.tally.counts(node, place).bare += 1;

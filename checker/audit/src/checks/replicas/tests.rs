@@ -229,6 +229,41 @@ fn ignores_unlogged_rows() {
     }
 }
 
+/// The value that such a row had at the common index is lost, so it is not compared.
+#[test]
+fn rows_that_are_overwritten_in_place_are_unknown() {
+    let row = |user: &str, time: u64, flags: u8, body: &[u8]| Row {
+        encoded_key: None,
+        key: [user.as_bytes(), &(!time).to_be_bytes()].concat(),
+        value: [&[flags][..], &[0; 8], body].concat(),
+        offset: None,
+        seq: time,
+    };
+    let rows = vec![
+        row("counter", 0, 0, b"1"),
+        row("retired", 90, 1, b"\0elastickv:retired"),
+        row("deleted", 90, 1, b""),
+        row("lookalike", 90, 0, b"\0elastickv:retired"),
+    ];
+    let found = DiskContents {
+        tables: vec![Table {
+            path: PathBuf::from("fsm.db/000001.sst"),
+            rows,
+            bare: 0,
+            live: true,
+            inflated: Vec::new(),
+        }],
+        stamps: Stamps::Clock,
+        ..DiskContents::default()
+    };
+    let known = KnownIndex {
+        applied: 40,
+        clock: &Clock::default(),
+    };
+    let state = State::at(&found, Some(known)).unwrap();
+    assert_eq!(Vec::from_iter(state.unknown), [b"counter", b"retired"]);
+}
+
 /// Replicas are compared as of a common log index, even if some of them have applied later writes.
 #[test]
 fn later_writes_do_not_hide_earlier_differences() {

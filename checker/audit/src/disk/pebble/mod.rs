@@ -17,7 +17,7 @@ mod tests;
 use std::hash::{DefaultHasher, Hasher};
 use std::path::{Path, PathBuf};
 
-use super::row_keys::COMPARATORS;
+use super::row_keys::{FIRST_FORMAT, SECOND_FORMAT};
 use super::{Damage, DiskContents, DiskError, Row, Table, entries};
 use keyquake_record::Place;
 use listed::{EngineState, ListedTable};
@@ -39,17 +39,20 @@ pub(super) fn read(dir: &Path, is_state: bool, found: &mut DiskContents) {
     } else {
         Some((Live::none(), false))
     };
-    // Rows in an unknown format would be mistaken for damaged or plaintext ones.
-    if let Some(name) = manifest
+    match manifest
         .as_ref()
         .and_then(|(live, _)| live.comparator.as_deref())
-        && !COMPARATORS.contains(&name)
     {
-        let what = format!(
-            "the key format `{}` is not supported; use a keyquake version that supports it",
-            name.escape_ascii()
-        );
-        return found.form(dir, what);
+        Some(FIRST_FORMAT) => found.in_first_key_format = Some(dir.to_owned()),
+        Some(SECOND_FORMAT) | None => {}
+        // Rows in an unknown format would be mistaken for damaged or plaintext ones.
+        Some(name) => {
+            let what = format!(
+                "the key format `{}` is not supported; use a keyquake version that supports it",
+                name.escape_ascii()
+            );
+            return found.form(dir, what);
+        }
     }
     // A torn edit may have added a table, in which case the set of live files is unknown.
     let live = manifest
