@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 /// Maps each path in the new root to the host's library that belongs there.
 ///
 /// The new root has neither the loader's cache nor `LD_LIBRARY_PATH`, so a library from a directory such as
-/// `/opt/gcc/lib` also goes next to the C library, where the loader always looks.
+/// `/usr/local/lib` also goes next to the C library, where the loader always looks.
 pub fn place_libraries(libraries: &[PathBuf]) -> BTreeMap<PathBuf, PathBuf> {
     let libc = libraries.iter().find(|path| path.ends_with("libc.so.6"));
     let beside_libc = |path: &Path| Some(libc?.with_file_name(path.file_name()?));
@@ -27,7 +27,7 @@ mod tests {
     #[test]
     fn every_library_is_in_the_default_search_path() {
         let libraries = [
-            "/opt/gcc/lib/libgcc_s.so.1",
+            "/usr/local/lib/libgcc_s.so.1",
             "/usr/lib64/libc.so.6",
             "/lib64/ld.so.2",
         ]

@@ -31,7 +31,8 @@ fn the_default_campaign_runs_without_a_file() {
     assert_eq!(output.code, INCONCLUSIVE);
     let summary = output.json();
     assert!(summary["trials"]["all"].as_u64() >= Some(2));
-    assert_eq!(summary["failures"], serde_json::json!([]));
+    let failures = &summary["failures"];
+    assert!(*failures == serde_json::json!([]), "{failures}");
     // The images that keyquake builds from a binary are not further builds.
     let builds = summary["builds"].as_array().expect("a list").iter();
     let mut digests = Vec::from_iter(builds.filter_map(|build| build.as_str()?.split(' ').nth(1)));
