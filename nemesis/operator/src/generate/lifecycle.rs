@@ -139,6 +139,8 @@ impl Episodes<'_> {
     /// Rotates a key, rewrites the data and retires the old key. Crashes and invalid requests are mixed in.
     fn retirement(&mut self) {
         let (rotate, retire) = if self.rng.once_in(4) {
+            // Otherwise, the rewrite would find no row with an old key.
+            self.call(Call::RotateStorage);
             (Call::RotateRaft, Call::RetireRaftDek)
         } else {
             (Call::RotateStorage, Call::RetireDek)
@@ -198,6 +200,8 @@ impl Episodes<'_> {
     /// Rewraps the keys. With a KMS, also rotates the KEK, destroys its old version, and then restarts a node.
     fn rewrap(&mut self) {
         let replaces_kek = self.has_kms && !self.without.contains(&Call::RewrapDeks);
+        // A rewrap must include the inactive keys, and an earlier episode may have retired them all.
+        self.call(Call::RotateStorage);
         if replaces_kek {
             self.kek_step(&ROTATE_KEK);
         }
@@ -388,6 +392,22 @@ mod tests {
     use keyquake_nemesis::KMS_UNREACHABLE;
 
     use super::*;
+
+    #[test]
+    fn rewrites_and_rewraps_have_an_old_storage_key_to_work_on() {
+        for seed in 0..100 {
+            let schedule =
+                generate_lifecycle(seed, Duration::from_secs(40), (3, true), "9", &[], &[]);
+            let mut calls = schedule.iter().filter_map(PlannedFault::call);
+            for call in [Call::Rewrite, Call::RewrapDeks].map(Call::as_str) {
+                let before = Vec::from_iter(calls.by_ref().take_while(|one| *one != call));
+                assert!(
+                    before.contains(&Call::RotateStorage.as_str()),
+                    "{seed}: {call}"
+                );
+            }
+        }
+    }
 
     #[test]
     fn kms_faults_overlap_restarts_and_key_changes_that_followers_must_apply() {

@@ -2,6 +2,7 @@
 
 use keyquake_nemesis::{KILL, POWER_LOSS};
 
+use crate::Encryption;
 use crate::generate::draft::Draft;
 use crate::generate::kind::{Preferences, TrialKind};
 use crate::generate::rollout::RolloutSteps;
@@ -13,6 +14,8 @@ pub static LIFECYCLE: TrialKind = TrialKind {
     share: |store| if store.has_rollout { 4 } else { 0 },
     prefers: Preferences {
         has_lifecycle: true,
+        // Only encrypted rows are rewritten.
+        levels: &[Encryption::Storage, Encryption::Raft],
         ..Preferences::ROLLOUT
     },
     has_steps: |_| true,
