@@ -285,16 +285,24 @@ impl Rollout {
 
     /// Checks whether a node that is down would start successfully with this release and these flags.
     pub fn would_serve(&self, node: u16, setup: Setup) -> bool {
-        !must_exit(&self.start_outcomes(node, setup))
+        // After an unexpected outcome, a node may start although the rules require a failure, but it does not have to.
+        let is_relaxed =
+            |rule: &StepRule| rule.modelled.as_ref().is_some_and(|model| model.is_relaxed);
+        self.start_rule(node, setup)
+            .is_none_or(|rule| !must_exit(&rule.outcomes) && !is_relaxed(&rule))
     }
 
     /// Checks whether the rules allow such a start to fail.
     pub fn may_fail_to_start(&self, node: u16, setup: Setup) -> bool {
-        let outcomes = self.start_outcomes(node, setup);
-        outcomes.iter().any(|outcome| *outcome != Outcome::Serves)
+        let rule = self.start_rule(node, setup);
+        rule.is_some_and(|rule| {
+            rule.outcomes
+                .iter()
+                .any(|outcome| *outcome != Outcome::Serves)
+        })
     }
 
-    fn start_outcomes(&self, node: u16, setup: Setup) -> Vec<Outcome> {
+    fn start_rule(&self, node: u16, setup: Setup) -> Option<StepRule> {
         let step = Step::Start {
             node,
             setup,
@@ -302,8 +310,7 @@ impl Rollout {
             cloned: None,
             was_serving: false,
         };
-        let rule = self.rule(&step, &Expect::default());
-        rule.map(|rule| rule.outcomes).unwrap_or_default()
+        self.rule(&step, &Expect::default())
     }
 
     /// Records that a node's disk was saved.
@@ -353,5 +360,42 @@ fn by_kind(step: &Step) -> Invariant {
         Step::Start { .. } | Step::Save { .. } | Step::Copy { .. } | Step::Down { .. } => RESTART,
         Step::Call { .. } => Invariant::RolGate,
         Step::Member { .. } | Step::Transfer { .. } => Invariant::RolMember,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use keyquake_rollout::{KekFile, Release};
+
+    use super::*;
+
+    #[test]
+    fn a_node_that_failed_unexpectedly_need_not_start_with_wrong_flags() {
+        let setup = Setup::full(Release::R6F);
+        let rollout = Rollout::modelled(&[setup; 3], 0, &[Call::Bootstrap]);
+        let start = Step::Start {
+            node: 0,
+            setup,
+            tampers: vec![],
+            cloned: None,
+            was_serving: true,
+        };
+        let refused = Observation {
+            outcome: Outcome::Refused(None),
+            members: BTreeMap::new(),
+        };
+        rollout.observe(&start, &refused);
+        let wrong = Setup {
+            kek: KekFile::Missing,
+            ..setup
+        };
+        assert!(
+            rollout
+                .start_rule(0, wrong)
+                .unwrap()
+                .allows(&Outcome::Serves)
+        );
+        assert!(!rollout.would_serve(0, wrong));
+        assert!(rollout.would_serve(0, setup));
     }
 }
