@@ -166,7 +166,7 @@ fn run(
             );
         }
     }
-    plans.into_iter().try_for_each(|plan| queue.add(plan))?;
+    queue.add_all(plans)?;
     let ran = run_all(&mut queue, gate.width(), &setup.options, &setup.progress);
     let is_done = ran.is_ok() && !setup.options.stop.is_stopped();
     drop(setup.progress);

@@ -78,6 +78,20 @@ fn summaries_keep_their_trials() {
 }
 
 #[test]
+fn the_shards_of_a_gate_give_the_report_of_their_own_release() {
+    let scene = unpacked("c1a9c60f-gate");
+    let merged = scene
+        .run(&["merge", "share", "--results", "merged", "--json"])
+        .json();
+    let expected = fs::read(scene.dir.path().join("report-of-0.3.0.json")).unwrap();
+    let expected: serde_json::Value = serde_json::from_slice(&expected).unwrap();
+    assert_eq!(merged["problems"][0]["kind"], "regression");
+    for key in ["verdict", "plans", "compared", "blind_spots", "trials"] {
+        assert_eq!(merged[key], expected[key], "{key}");
+    }
+}
+
+#[test]
 fn the_records_of_shards_are_merged() {
     for commit in ["ee5e49b8", "c1a9c60f"] {
         let merged = unpacked(commit).run(&["merge", "share", "--results", "merged", "--json"]);

@@ -167,6 +167,13 @@ pub fn plans_beyond_the_time_limit_are_missing(cli: &FakeCli) {
     assert_contains(string(&report["problems"][0]["text"]), "increase `limit`");
 }
 
+pub fn a_plan_that_is_listed_twice_runs_once(cli: &FakeCli) {
+    let plan = add_plan(cli, "a.toml", "matrix/nothing-happens.toml", None);
+    cli.write("gate.toml", &format!("format = 1\n{plan}{plan}"));
+    let gate = cli.run(GATE);
+    assert_eq!((gate.code, array(&gate.json()["trials"]).len()), (0, 1));
+}
+
 pub fn an_inconclusive_plan_is_repeated_once(cli: &FakeCli) {
     write_clean_gate(cli, "");
     let recovered = cli.run_scripted(GATE, &[Outcome::Inconclusive]);

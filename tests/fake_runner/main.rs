@@ -60,6 +60,7 @@ fn main() -> ExitCode {
         gate::problems_become_annotations,
         gate::each_seeded_bug_fails_the_gate,
         gate::plans_beyond_the_time_limit_are_missing,
+        gate::a_plan_that_is_listed_twice_runs_once,
         gate::an_inconclusive_plan_is_repeated_once,
         gate::a_plan_that_cannot_run_fails_the_gate,
         new_findings::a_new_finding_is_reported_once_and_can_end_the_campaign,

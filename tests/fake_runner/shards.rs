@@ -212,7 +212,7 @@ pub fn a_stopped_replay_must_run_again(cli: &FakeCli) {
     assert_eq!(merged.json()["trials"], 2);
 }
 
-/// Shards of different versions can upload to the same location, so the object names and fields must not change.
+/// Later versions read what shards have uploaded, so a change to these names or fields needs a migration in `upgrade`.
 pub fn sessions_keep_the_released_layout(cli: &FakeCli) {
     let id = store_finding(cli);
     let plan = add_plan(cli, "plan.toml", "matrix/nothing-happens.toml", None);
@@ -234,7 +234,7 @@ pub fn sessions_keep_the_released_layout(cli: &FakeCli) {
             "gates/b",
             ".json",
             Some("gates/b/runs"),
-            "gate outline done missing untried",
+            "gate outline plans log missing untried",
         ),
         (
             &format!("replay {id} --times 1 --job c"),

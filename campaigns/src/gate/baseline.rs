@@ -9,7 +9,7 @@ use keyquake_results::counted;
 use keyquake_systems::text_file;
 use serde::{Deserialize, Serialize};
 
-use super::result::GateResult;
+use super::log::GateTrial;
 use super::speed::Speed;
 use super::suite::PlanForm;
 
@@ -48,18 +48,18 @@ impl Baseline {
 
     /// Returns the performance of the last release under the same plan as `result`. Returns `None` if it was not
     /// measured, or was measured on different hardware or under another form.
-    pub fn before(&self, result: &GateResult) -> Option<&Speed> {
+    pub fn before(&self, result: &GateTrial) -> Option<&Speed> {
         let before = self.plans.get(&result.name);
         before.filter(|_| !self.is_from_other_host(result) && !self.is_of_other_form(result))
     }
 
-    fn is_of_other_form(&self, result: &GateResult) -> bool {
+    fn is_of_other_form(&self, result: &GateTrial) -> bool {
         self.plans.contains_key(&result.name)
             && self.forms.get(&result.name) != result.form.as_ref()
     }
 
     /// Returns whether the baseline for the plan of `result` was measured on different hardware.
-    pub fn is_from_other_host(&self, result: &GateResult) -> bool {
+    pub fn is_from_other_host(&self, result: &GateTrial) -> bool {
         let kinds = self
             .machines
             .get(&result.name)
@@ -68,8 +68,8 @@ impl Baseline {
     }
 
     /// Returns a warning for each reason why the baseline does not apply to some of the results.
-    pub fn warnings(&self, results: &[GateResult]) -> impl Iterator<Item = String> {
-        let warning = |is_skipped: fn(&Baseline, &GateResult) -> bool, how: &str| {
+    pub fn warnings(&self, results: &[&GateTrial]) -> impl Iterator<Item = String> {
+        let warning = |is_skipped: fn(&Baseline, &GateTrial) -> bool, how: &str| {
             let skipped = BTreeSet::from_iter(
                 results
                     .iter()
@@ -90,7 +90,7 @@ impl Baseline {
         .flatten()
     }
 
-    pub fn is_slower(&self, result: &GateResult, factor: f64) -> bool {
+    pub fn is_slower(&self, result: &GateTrial, factor: f64) -> bool {
         let pair = self.before(result).zip(result.speed.as_ref());
         pair.is_some_and(|(before, now)| now.slower_than(before, factor).is_some())
     }

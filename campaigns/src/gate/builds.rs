@@ -12,8 +12,8 @@ use keyquake_runner::{HostSupport, RunError, is_script};
 use keyquake_trials::binaries::digests;
 
 use super::identity::BuildIdentity;
-use super::samples::BuildSide;
 use super::suite::PREVIOUS_BUILD;
+use crate::compare::samples::BuildSide;
 
 pub struct GateBuilds {
     pub candidate: Programs,

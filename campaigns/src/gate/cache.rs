@@ -17,8 +17,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::builds::{GateIdentities, is_previous};
-use super::result::{GateResult, digest};
-use super::samples::BuildSide;
+use super::log::{GateTrial, TrialSource, digest};
+use crate::compare::samples::BuildSide;
 
 /// The directory of the cache, within the results directory.
 const DIRECTORY: &str = ".gate-cache";
@@ -32,7 +32,7 @@ pub struct GateCache {
     /// When the first gate of these builds started that has not been followed by a pass.
     pub opened: Timestamp,
     /// When the first process of this gate started. Older trials belong to other gates.
-    pub began: Timestamp,
+    began: Timestamp,
 }
 
 impl GateCache {
@@ -78,20 +78,31 @@ impl GateCache {
         }
     }
 
-    /// Returns the results of a plan on one build.
-    pub fn results(&self, side: BuildSide, name: &str, plan: &Plan) -> Vec<GateResult> {
-        self.path(side, name, plan)
-            .as_deref()
-            .and_then(read)
-            .unwrap_or_default()
+    /// Returns the trials of every form of a plan, on both builds.
+    pub fn trials(&self, name: &str, plan: &Plan) -> Vec<(GateTrial, TrialSource)> {
+        let mut all = Vec::new();
+        for side in [BuildSide::Candidate, BuildSide::Previous] {
+            let stored: Option<Vec<GateTrial>> =
+                self.path(side, name, plan).as_deref().and_then(read);
+            for one in stored.into_iter().flatten() {
+                let source = if one.trial.started < self.began {
+                    TrialSource::EarlierGate
+                } else {
+                    TrialSource::SameGate
+                };
+                // A candidate that has passed is the previous release of later gates.
+                all.push((GateTrial { side, ..one }, source));
+            }
+        }
+        all
     }
 
     /// Adds a result, unless it has neither a verdict nor a finding. The cause of such a failure is often the host.
-    pub fn add(&self, side: BuildSide, plan: &Plan, result: &GateResult) {
-        if let Some(path) = self.path(side, &result.name, plan)
-            && (result.trial.verdict.is_some() || !result.trial.occurrences.is_empty())
+    pub fn add(&self, plan: &Plan, result: &GateTrial) {
+        if let Some(path) = self.path(result.side, &result.name, plan)
+            && !result.trial.failed_to_run()
         {
-            let mut all: Vec<GateResult> = read(&path).unwrap_or_default();
+            let mut all: Vec<GateTrial> = read(&path).unwrap_or_default();
             all.push(result.clone());
             write(&path, &all);
         }

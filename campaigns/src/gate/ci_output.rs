@@ -6,9 +6,9 @@ use std::time::Duration;
 use keyquake_judge::Verdict;
 use keyquake_results::junit_of_checks;
 
-use super::comparison::ComparisonResult;
+use super::log::RANDOM;
 use super::report::GateReport;
-use super::result::RANDOM;
+use crate::compare::symptom::ComparisonResult;
 
 /// The verdict and the message of a test case that did not pass. A valid one is skipped.
 type CaseResult = Option<(Verdict, String)>;

@@ -8,9 +8,9 @@ use keyquake_results::counted;
 use keyquake_trials::clock;
 use serde::Serialize;
 
-use super::comparison::{ComparisonResult, Occurrences, SymptomComparison};
-use super::evidence::GateEvidence;
-use super::samples::PlanSamples;
+use crate::compare::evidence::BuildEvidence;
+use crate::compare::samples::PlanSamples;
+use crate::compare::symptom::{ComparisonResult, Occurrences, SymptomComparison};
 use crate::findings::damage::Damage;
 use crate::findings::known::KnownFindings;
 use crate::findings::waiver::Waiver;
@@ -52,7 +52,7 @@ pub struct ComparedFinding {
 }
 
 /// Returns the compared findings: regressions first, and then by severity.
-pub fn compared(evidence: &GateEvidence, known: &KnownFindings) -> Vec<ComparedFinding> {
+pub fn compared(evidence: &BuildEvidence, known: &KnownFindings) -> Vec<ComparedFinding> {
     let mut all = Vec::new();
     for plan in evidence.plans() {
         for one in &plan.comparisons {
@@ -151,7 +151,7 @@ impl ComparedFinding {
                 .waiver
                 .clone()
                 .filter(|_| one.result == ComparisonResult::Waived),
-            is_cut_short: one.is_open,
+            is_cut_short: one.next.is_some(),
             plan: plan.name.clone(),
             other_plans,
             run: sample.run.clone(),

@@ -11,17 +11,17 @@ use jiff::Timestamp;
 use keyquake_judge::Verdict;
 use keyquake_trials::clock;
 
+use super::assess::{assess, reported_trials};
 use super::compared::{ComparedFinding, compared};
-use super::comparison::ComparisonResult;
-use super::evidence::GateEvidence;
 use super::findings::GateFindings;
+use super::log::{GateTrial, RANDOM};
 use super::report::{
     GateLine, GateReport, PlanLine, PlanResult, Problem, ProblemKind, TestedBuilds,
 };
-use super::result::{GateResult, RANDOM};
-use super::samples::{BuildSample, PlanRole, PlanSamples};
 use super::session::{GateOutline, GateWork};
 use super::speed::Speed;
+use crate::compare::samples::PlanRole;
+use crate::compare::symptom::ComparisonResult;
 use crate::findings::known::KnownFindings;
 
 /// What the decision needs to know in addition to the results.
@@ -55,11 +55,11 @@ fn verdict(problems: &[Problem], plans: &[PlanLine], required: &[String]) -> Ver
 }
 
 pub fn decide(work: &GateWork, mut scope: GateScope, known: &KnownFindings) -> GateReport {
-    let GateWork { outline, done, .. } = work;
+    let (outline, done) = (&work.outline, &reported_trials(work, known));
     scope
         .plans
         .retain(|name| outline.role(name) != PlanRole::Optional);
-    let evidence = evidence(work, known);
+    let evidence = assess(work, known);
     let findings = GateFindings::of(done, known);
     let compared = compared(&evidence, known);
     let mut problems = if evidence.has_previous() {
@@ -69,15 +69,15 @@ pub fn decide(work: &GateWork, mut scope: GateScope, known: &KnownFindings) -> G
         findings.problems.clone()
     };
     // The comparisons cover every finding, including those that `findings` omits because host load may explain them.
-    let uncompared =
-        (done.iter()).filter(|one| !evidence.has_previous() || one.trial.occurrences.is_empty());
+    let uncompared = (done.iter().copied())
+        .filter(|one| !evidence.has_previous() || one.trial.occurrences.is_empty());
     problems.extend(findings.unexplained(uncompared));
     let has_violation = problems
         .iter()
         .any(|one| one.kind.verdict() == Verdict::Violated);
-    let (plans, of_plans) = plans::assess(work, &evidence, &scope, has_violation);
+    let (plans, of_plans) = plans::lines(work, &evidence, &scope, has_violation);
     problems.extend(of_plans);
-    problems.extend(performance(work));
+    problems.extend(performance(outline, done));
     if outline.role(RANDOM) == PlanRole::Random {
         let text = "no random trial covered this value; increase `random`, or remove the value from the gate file";
         let untried = work.untried.all().map(ToString::to_string);
@@ -103,7 +103,7 @@ pub fn decide(work: &GateWork, mut scope: GateScope, known: &KnownFindings) -> G
             None,
         ));
     }
-    let line = |result: &GateResult| GateLine {
+    let line = |result: &GateTrial| GateLine {
         name: result.name.clone(),
         run: result.trial.id.clone(),
         form: result.form.clone(),
@@ -132,7 +132,7 @@ pub fn decide(work: &GateWork, mut scope: GateScope, known: &KnownFindings) -> G
         problems,
         blind_spots: blind_spots::collect(work, &evidence, &plans, known),
         plans,
-        trials: done.iter().map(line).collect(),
+        trials: done.iter().copied().map(line).collect(),
         accepted: findings.accepted.iter().map(|one| one.id.clone()).collect(),
         warnings: findings
             .warning()
@@ -142,47 +142,6 @@ pub fn decide(work: &GateWork, mut scope: GateScope, known: &KnownFindings) -> G
         accepted_because: findings.accepted,
         compared,
     }
-}
-
-/// Combines the comparisons with all trials of the candidate. A trial is missing from the comparisons if there is no
-/// previous release, or if its shard was killed.
-fn evidence(work: &GateWork, known: &KnownFindings) -> GateEvidence {
-    let mut plans = work.compared.clone();
-    for result in &work.done {
-        let sample = BuildSample::of(&result.trial);
-        let is_own = |plan: &&mut PlanSamples| plan.name == result.name && plan.plan == result.plan;
-        let mut samples = plans
-            .iter_mut()
-            .filter(is_own)
-            .flat_map(|plan| &mut plan.candidate);
-        if let Some(known) = samples.find(|known| known.run == sample.run) {
-            // Earlier versions did not record gaps in their comparisons.
-            known.gap = sample.gap;
-        } else if let Some(plan) = plans.iter_mut().find(is_own) {
-            plan.candidate.push(sample);
-        } else {
-            plans.push(PlanSamples {
-                name: result.name.clone(),
-                plan: result.plan.clone(),
-                candidate: vec![sample],
-                ..PlanSamples::default()
-            });
-        }
-    }
-    let mut evidence = work.outline.evidence();
-    for mut plan in plans {
-        plan.role = if work.is_superseded(&plan.name, &plan.plan) {
-            PlanRole::Superseded
-        } else {
-            work.outline.role(&plan.name)
-        };
-        if let Some(form) = work.forms.get(&plan.name) {
-            plan.situations.clone_from(&form.situations);
-        }
-        plan.waivers = work.outline.waivers(known);
-        evidence.add_plan(plan);
-    }
-    evidence
 }
 
 /// Returns the problem for a compared finding, or `None` if the finding does not block the release.
@@ -230,7 +189,7 @@ fn compared_problem(
 }
 
 /// Compares the best performance under each plan with the baseline.
-fn performance(GateWork { outline, done, .. }: &GateWork) -> Vec<Problem> {
+fn performance(outline: &GateOutline, done: &[&GateTrial]) -> Vec<Problem> {
     let baseline = &outline.baseline;
     let dropped = baseline
         .plans

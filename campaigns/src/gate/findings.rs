@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use keyquake_judge::Verdict;
 use keyquake_trials::clock;
 
+use super::log::GateTrial;
 use super::report::{AcceptedFinding, Problem, ProblemKind};
-use super::result::GateResult;
 use crate::findings::known::{KnownFinding, KnownFindings};
 use crate::findings::tracked::TrackedFinding;
 
@@ -26,7 +26,7 @@ pub struct GateFindings {
 }
 
 impl GateFindings {
-    pub fn of(done: &[GateResult], known: &KnownFindings) -> Self {
+    pub fn of(done: &[&GateTrial], known: &KnownFindings) -> Self {
         let today = clock::local().date();
         let mut found = GateFindings::default();
         for (finding, entry) in known.findings(done.iter().map(|one| &one.trial)) {
@@ -44,7 +44,7 @@ impl GateFindings {
     /// Returns a problem for each violated trial that no finding explains.
     pub fn unexplained<'a>(
         &self,
-        done: impl Iterator<Item = &'a GateResult>,
+        done: impl Iterator<Item = &'a GateTrial>,
     ) -> impl Iterator<Item = Problem> {
         let violated = done.filter(|result| result.trial.verdict == Some(Verdict::Violated));
         violated

@@ -7,9 +7,9 @@ use keyquake_plan::{Plan, Programs};
 use keyquake_systems::BuildFeature;
 
 use super::builds::GateBuilds;
-use super::samples::BuildSide;
 use super::suite::SuiteKms;
 use crate::campaign::file::CampaignFile;
+use crate::compare::samples::BuildSide;
 
 /// Returns the KMS for the suite, or `None` if the builds don't support one or the gate file excludes it.
 pub(super) fn for_suite(

@@ -2,17 +2,17 @@
 
 use std::path::Path;
 
-use keyquake_judge::Verdict;
 use keyquake_runner::with_causes;
 use keyquake_trials::progress::warn;
 use keyquake_trials::work_dir::WorkDir;
 
+use super::assess::reported_trials;
 use super::decision::{GateScope, decide};
+use super::log::{GateTrial, RANDOM, TrialSource};
 use super::report::{GateReport, Problem, ProblemKind, TestedBuilds};
-use super::result::{GateResult, RANDOM};
-use super::samples::has_harm;
 use super::session::{GateSession, GateWork};
 use crate::campaign::named::Untried;
+use crate::compare::samples::BuildSide;
 use crate::findings::known::KnownFindings;
 use crate::share::fetch::fetch_run;
 use crate::share::planned::{PlannedShards, mixed_builds, read_job};
@@ -53,7 +53,7 @@ pub fn merge(
 
 /// Builds the report of a job from `sessions`, which has one record per shard process, oldest first. The plans and
 /// rules of the gate are taken from the latest record.
-fn merged_report(
+pub(super) fn merged_report(
     sessions: &[GateSession],
     mut interruptions: Vec<Problem>,
     known: &KnownFindings,
@@ -64,24 +64,6 @@ fn merged_report(
         missing: unfinished,
     } = PlannedShards::of(sessions);
     let outline = &job.latest().work.outline;
-    let mut done: Vec<GateResult> = last.iter().flat_map(|one| one.work.done.clone()).collect();
-    // A violation counts even if the shard was later rerun and did not reproduce it.
-    let is_violated = |result: &&GateResult| {
-        result.trial.verdict == Some(Verdict::Violated) || !result.trial.occurrences.is_empty()
-    };
-    let all = job.sessions.iter().flat_map(|one| &one.work.done);
-    // Harm also outlasts a change of the gate's settings.
-    let of_candidate = sessions
-        .iter()
-        .filter(|one| one.work.outline.programs == outline.programs);
-    let harmful = of_candidate
-        .flat_map(|one| &one.work.done)
-        .filter(|result| result.trial.occurrences.iter().any(has_harm));
-    for result in all.filter(is_violated).chain(harmful) {
-        if !done.iter().any(|one| one.trial.id == result.trial.id) {
-            done.push(result.clone());
-        }
-    }
     // Only report missing trials for shards that finished. An interrupted shard is reported as a single problem,
     // instead of one problem for each plan that it did not run.
     let completed = last.iter().filter(|one| one.is_done);
@@ -94,31 +76,46 @@ fn merged_report(
         unfinished: completed
             .flat_map(|one| one.work.unfinished.clone())
             .collect(),
-        compared: last
-            .iter()
-            .flat_map(|one| one.work.compared.clone())
-            .collect(),
-        forms: last.iter().flat_map(|one| one.work.forms.clone()).collect(),
-        done,
+        plans: last.iter().flat_map(|one| one.work.plans.clone()).collect(),
+        log: last.iter().flat_map(|one| one.work.log.clone()).collect(),
         ..GateWork::default()
     };
-    add_earlier_controls(&mut work, sessions);
-    let mut plans = Vec::new();
-    if unfinished.is_empty() {
-        plans.extend(outline.plans.iter().map(|(name, _)| name.clone()));
-        plans.extend(std::iter::repeat_n(RANDOM.to_owned(), outline.random));
-        work.untried = Untried::of_all(last.iter().map(|one| (&outline.words, &one.work.untried)));
+    for session in sessions {
+        let source = if session.is_compatible(job.latest()) {
+            TrialSource::RestartedShard
+        } else {
+            TrialSource::OtherSettings
+        };
+        let other = &session.work.outline;
+        let is_same_build = |one: &&GateTrial| match one.side {
+            BuildSide::Candidate => other.programs == outline.programs,
+            BuildSide::Previous => other.previous == outline.previous,
+        };
+        for one in session.work.log.iter().filter(is_same_build) {
+            work.adopt(one.clone(), source);
+        }
     }
-    for text in unfinished {
+    for text in &unfinished {
         interruptions.push(Problem::new(ProblemKind::Shard, "shards", text, None));
     }
-    for (release, text) in mixed_builds(work.done.iter().flat_map(|result| &result.trial.builds)) {
+    let done = reported_trials(&work, known);
+    let system = done
+        .first()
+        .map_or("unknown", |one| &one.trial.system)
+        .to_owned();
+    for (release, text) in mixed_builds(done.iter().flat_map(|result| &result.trial.builds)) {
         interruptions.push(Problem::new(
             ProblemKind::Shard,
             &format!("release {release}"),
             text,
             None,
         ));
+    }
+    let mut plans = Vec::new();
+    if unfinished.is_empty() {
+        plans.extend(outline.plans.iter().map(|(name, _)| name.clone()));
+        plans.extend(std::iter::repeat_n(RANDOM.to_owned(), outline.random));
+        work.untried = Untried::of_all(last.iter().map(|one| (&outline.words, &one.work.untried)));
     }
     let describe = |digests: &[String]| {
         let all = Vec::from_iter(digests.iter().map(|digest| digest.trim_start_matches('=')));
@@ -129,15 +126,11 @@ fn merged_report(
         interruptions,
         advice: "To continue, run the plan's shard again".to_owned(),
         tested: TestedBuilds {
-            system: work
-                .done
-                .first()
-                .map_or("unknown", |one| &one.trial.system)
-                .to_owned(),
+            system,
             candidate: describe(&outline.programs)
                 .unwrap_or_else(|| "the store's default binary".to_owned()),
             previous: describe(&outline.previous),
-            are_identical: work.compared.iter().any(|plan| plan.is_same_build),
+            are_identical: outline.are_builds_identical(),
         },
         began: job.began(),
     };
@@ -147,37 +140,17 @@ fn merged_report(
     }
 }
 
-/// Adds the previous release's trials from earlier processes, because the candidate's violations from those count too.
-fn add_earlier_controls(work: &mut GateWork, sessions: &[GateSession]) {
-    let of_previous = sessions
-        .iter()
-        .filter(|one| one.work.outline.previous == work.outline.previous);
-    for earlier in of_previous.flat_map(|one| &one.work.compared) {
-        let Some(plan) = work
-            .compared
-            .iter_mut()
-            .find(|plan| plan.name == earlier.name && plan.plan == earlier.plan)
-        else {
-            continue;
-        };
-        for sample in &earlier.previous {
-            if !sample.is_blank() && plan.previous.iter().all(|one| one.run != sample.run) {
-                plan.previous.push(sample.clone());
-            }
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use jiff::{Timestamp, ToSpan};
+    use keyquake_judge::Verdict;
     use keyquake_trials::JobShard;
 
     use super::*;
     use crate::findings::tracked::tests::trial;
     use crate::gate::session::GateOutline;
 
-    fn result(plan: &str, id: &str, verdict: Verdict) -> GateResult {
+    fn result(plan: &str, id: &str, verdict: Verdict) -> GateTrial {
         let found: &[&str] = match verdict {
             Verdict::Violated => &["lost"],
             _ => &[],
@@ -185,17 +158,10 @@ mod tests {
         let mut trial = trial(id, found);
         trial.verdict = Some(verdict);
         trial.builds = vec!["6a+6b sha256:1".to_owned()];
-        GateResult {
-            name: plan.to_owned(),
-            plan: plan.to_owned(),
-            trial,
-            speed: None,
-            form: None,
-            is_replaced: false,
-        }
+        GateTrial::new(plan, plan, BuildSide::Candidate, trial)
     }
 
-    fn session(shard: &str, started: i64, done: &[GateResult]) -> GateSession {
+    fn session(shard: &str, started: i64, done: &[GateTrial]) -> GateSession {
         let start: Timestamp = "2026-12-01T22:00:00Z".parse().unwrap();
         let plans = ["a", "b", "c"].map(|name| (name.to_owned(), name.to_owned()));
         let part = JobShard {
@@ -209,7 +175,7 @@ mod tests {
         let work = GateWork {
             gate: "gate".to_owned(),
             outline,
-            done: done.to_vec(),
+            log: done.to_vec(),
             ..GateWork::default()
         };
         GateSession {
@@ -273,6 +239,15 @@ mod tests {
         let (verdict, why) = merged_verdict(&[first.clone(), broken.clone(), second.clone()]);
         assert_eq!(verdict, Violated);
         assert!(why.contains("lost"), "{why}");
+        let mut repeated = second.clone();
+        repeated.work.log.push(GateTrial {
+            is_earlier: true,
+            ..broken.work.log[0].clone()
+        });
+        assert_eq!(
+            merged_verdict(&[first.clone(), broken.clone(), repeated]).0,
+            Violated
+        );
         let mut reconfigured = broken;
         reconfigured.work.outline.slower = 3.0;
         assert_eq!(

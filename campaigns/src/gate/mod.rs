@@ -1,38 +1,34 @@
 //! `keyquake gate`: decides whether a build, the candidate, can be released.
 //!
 //! [`plans`] selects the plans, among them the built-in [`suite`]. The [`queue`] runs them on the two [`builds`] in the
-//! order that [`schedule`] chooses, and adds each result to the [`evidence`] and to the [`cache`]. The evidence consists
-//! of a [`comparison`] for each violation, and the [`status`] of each plan. [`decision`] turns it into the [`report`],
-//! which [`page`] and [`ci_output`] render.
+//! order that [`schedule`] chooses, and adds each result to the [`log`] and to the [`cache`]. [`assess`] computes from
+//! the log how the builds [compare](crate::compare), which gives the [`status`] of each plan. [`decision`] turns that
+//! into the [`report`], which [`page`] and [`ci_output`] render.
 //!
 //! A built-in plan has several forms. `strength` chooses one, and what it omits is a [`blind_spot`].
 //!
 //! A gate can be sharded across hosts. [`parts`] assigns plans to shards, each shard uploads its results as a
 //! [`session`], and [`merge`] passes all of them to the same decision.
 
+pub mod assess;
 pub mod baseline;
 pub mod blind_spot;
 pub mod builds;
 pub mod cache;
 pub mod ci_output;
 pub mod compared;
-pub mod comparison;
 pub mod decision;
-pub mod evidence;
 mod findings;
 pub mod identity;
 mod kms;
+pub mod log;
 pub mod merge;
-mod odds;
 pub mod page;
 pub mod parts;
 pub mod plans;
-mod preemption;
 pub mod queue;
 pub mod report;
-pub mod result;
 pub mod retention;
-pub mod samples;
 pub mod schedule;
 pub mod session;
 #[cfg(test)]

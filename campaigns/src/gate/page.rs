@@ -17,9 +17,9 @@ use keyquake_trials::read::read_trial;
 use maud::html;
 
 use super::ci_output::junit;
-use super::comparison::ComparisonResult;
 use super::report::{GateReport, Problem, ProblemKind};
 use crate::campaign::section::{LinkedText, Section, page_with};
+use crate::compare::symptom::ComparisonResult;
 use crate::findings::evidence::Evidence;
 
 /// The directory of the latest report, within the results directory.

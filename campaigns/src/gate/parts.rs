@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use keyquake_trials::Shard;
 
+use super::log::RANDOM;
 use super::plans::GatePlan;
-use super::result::RANDOM;
 use crate::campaign::nightly::TRIAL_OVERHEAD;
 
 /// Returns the trials that are assigned to a shard. Every random trial is assumed to have the duration `random`,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anyhow::{Context, anyhow, bail, ensure};
+use anyhow::{anyhow, bail, ensure};
 use keyquake_plan::names::unknown;
 use keyquake_plan::version::newest;
 use keyquake_plan::{Plan, Programs};
@@ -15,13 +15,13 @@ use keyquake_trials::{Coverage, Shard};
 
 use super::builds::GateBuilds;
 use super::kms;
-use super::result::RANDOM;
-use super::samples::BuildSide;
+use super::log::RANDOM;
 use super::suite::{OmittedPlan, PlanForm, PlanForms, Suite, SuiteOptions, suite};
 use crate::campaign::chooser::{Chooser, GeneratedPlan};
 use crate::campaign::file::{CampaignFile, SuiteSelection};
 use crate::campaign::named::Named;
 use crate::campaign::nightly::TRIAL_OVERHEAD;
+use crate::compare::samples::BuildSide;
 
 /// How many times a required random trial that does not complete may be replaced by another one.
 const SPARES: usize = 3;
@@ -36,7 +36,7 @@ pub struct GatePlan {
     pub question: Option<String>,
     /// The forms of a built-in plan.
     pub forms: Option<Arc<PlanForms>>,
-    /// See [`PlanSamples::is_repeatable`](super::samples::PlanSamples::is_repeatable).
+    /// See [`PlanSamples::is_repeatable`](crate::compare::samples::PlanSamples::is_repeatable).
     pub is_repeatable: bool,
     /// The faults and settings from the gate file that a random plan was generated from.
     pub named: BTreeSet<Named>,
@@ -75,16 +75,11 @@ impl GatePlan {
             .is_some_and(|forms| !forms.steps().is_empty())
     }
 
-    pub(super) fn in_form(&self, form: &PlanForm) -> anyhow::Result<GatePlan> {
-        let forms = self
-            .forms
-            .as_ref()
-            .with_context(|| format!("the plan `{}` has no weaker form", self.name))?;
-        Ok(GatePlan {
-            forms: Some(forms.clone()),
-            is_repeatable: self.is_repeatable,
-            ..GatePlan::fixed(self.name.clone(), forms.plan(form)?, self.question.clone())
-        })
+    pub(super) fn in_form(&self, form: &PlanForm) -> anyhow::Result<Plan> {
+        match &self.forms {
+            Some(forms) if !form.is_empty() => forms.plan(form),
+            _ => Ok(self.plan.clone()),
+        }
     }
 
     pub fn with_spares(&self) -> impl Iterator<Item = &Plan> {
@@ -113,8 +108,9 @@ impl GatePlans {
         seed: u64,
         spares: usize,
     ) -> anyhow::Result<GatePlans> {
-        let mut all = Vec::new();
-        for fixed in &file.plans {
+        let (mut all, mut seen) = (Vec::new(), BTreeSet::new());
+        // The log identifies a plan by its name and digest.
+        for fixed in file.plans.iter().filter(|one| seen.insert(&one.file)) {
             let name = fixed.file.strip_prefix(dir).unwrap_or(&fixed.file);
             let plan = file.read_plan(fixed)?;
             all.push(GatePlan::fixed(name.display().to_string(), plan, None));

@@ -1,7 +1,6 @@
 //! Connects a gate to the trial engine: starts the trials that the schedule chooses, and records their results.
 
 mod forms;
-mod restore;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -20,31 +19,33 @@ use keyquake_trials::{
     JobShard, StartupExit, TrialNote, TrialOrigin, TrialRecord, clock, may_be_load_induced,
 };
 
+use super::assess::assess;
 use super::builds::{GateBuilds, GateIdentities, is_previous};
 use super::cache::GateCache;
 use super::compared::compared;
-use super::comparison::ComparisonResult;
-use super::evidence::GateEvidence;
 use super::kms;
+use super::log::{GateTrial, RANDOM, TrialSource, digest};
 use super::plans::GatePlan;
-use super::result::{GateResult, RANDOM, form_digest};
 use super::retention::GateRetention;
-use super::samples::{BuildSample, BuildSide, PlanRole, PlanSamples, has_harm};
 use super::schedule::{
     GateSchedule, OPTIONAL_SHARE, PlanSlot, SUITE_OPTIONAL_SHARE, ScheduledTrial,
 };
-use super::session::GateWork;
+use super::session::{ChosenPlan, GateWork};
 use super::speed::Speed;
 use super::stage::{StageCheck, checks_stage};
 use super::status::{PlanStatus, status};
 use super::suite::PlanForm;
 use crate::campaign::file::CampaignFile;
 use crate::campaign::nightly::TRIAL_OVERHEAD;
-use crate::findings::known::KnownFile;
+use crate::compare::evidence::{BuildEvidence, PlanEvidence};
+use crate::compare::samples::{BuildSide, PlanRole, has_harm};
+use crate::compare::symptom::ComparisonResult;
+use crate::findings::known::{KnownFile, KnownFindings};
 use crate::share::uploads::Uploads;
 
-pub struct GateTrial {
+pub struct RunningTrial {
     scheduled: ScheduledTrial,
+    form: PlanForm,
     /// The name to display.
     name: String,
     programs: Programs,
@@ -52,12 +53,12 @@ pub struct GateTrial {
 }
 
 struct QueuedPlan {
+    /// The plan in its strongest form, under which the cache keeps the trials of all forms.
     plan: GatePlan,
+    /// The chosen form.
     form: PlanForm,
-    /// The position of the same plan's strongest form.
-    strongest: usize,
     /// A result that host load may have affected, while it waits to be repeated in isolation.
-    first: Option<GateResult>,
+    first: Option<GateTrial>,
 }
 
 pub struct GateQueue<'a> {
@@ -67,9 +68,10 @@ pub struct GateQueue<'a> {
     results: &'a Path,
     known: &'a mut KnownFile,
     started: Instant,
-    /// The plans, in the same order as in `evidence` and `schedule`.
+    /// The plans, in the same order as in `work` and `schedule`.
     plans: Vec<QueuedPlan>,
-    evidence: GateEvidence,
+    /// The latest assessment of `work`.
+    evidence: BuildEvidence,
     schedule: GateSchedule,
     work: GateWork,
     rounds: usize,
@@ -103,9 +105,10 @@ impl<'a> GateQueue<'a> {
             known,
             started: clock::now(),
             plans: Vec::new(),
-            evidence: work.outline.evidence(),
+            evidence: assess(&work, &KnownFindings::default()),
             schedule: GateSchedule {
                 slots: Vec::new(),
+                running: Vec::new(),
                 limit: rules.limit,
                 optional_share: if rules.suite.is_on() {
                     SUITE_OPTIONAL_SHARE
@@ -124,35 +127,51 @@ impl<'a> GateQueue<'a> {
         }
     }
 
-    /// Adds a plan, with the results that earlier processes have for it.
-    pub fn add(&mut self, plan: GatePlan) -> anyhow::Result<()> {
-        let position = self.plans.len();
-        self.add_entry(plan, position, PlanForm::new())?;
-        self.restore_forms(position)?;
-        self.choose_form(position)
+    /// Adds the plans, with the trials that earlier processes have for them.
+    pub fn add_all(&mut self, plans: Vec<GatePlan>) -> anyhow::Result<()> {
+        plans.into_iter().try_for_each(|plan| self.add(plan))?;
+        self.update(None);
+        for PlanEvidence { samples, .. } in &self.evidence.plans()[..self.plans.len()] {
+            if let Some(sample) = samples.current().find(|one| one.gap.is_none()) {
+                print_timestamped(format_args!(
+                    "{} was already completed in run {}",
+                    samples.name, sample.run
+                ));
+            }
+        }
+        Ok(())
     }
 
-    fn add_entry(
-        &mut self,
-        plan: GatePlan,
-        strongest: usize,
-        form: PlanForm,
-    ) -> anyhow::Result<()> {
-        let builds_differ = self.identities.candidate.parts != self.identities.previous.parts;
-        let position = self.evidence.add_plan(PlanSamples {
-            situations: plan
-                .forms
-                .iter()
-                .flat_map(|forms| forms.situations(&form, &plan.plan, builds_differ))
-                .collect(),
+    fn add(&mut self, plan: GatePlan) -> anyhow::Result<()> {
+        let (position, known) = (self.plans.len(), self.work.log.len());
+        let chosen = ChosenPlan {
             name: plan.name.clone(),
-            plan: form_digest(&plan.plan, &form)?,
-            role: self.work.outline.role(&plan.name),
-            is_same_build: self.identities.are_identical(),
+            plan: digest(&plan.plan)?,
             is_repeatable: plan.is_repeatable,
-            waivers: self.work.outline.waivers(self.known.read()),
-            ..PlanSamples::default()
-        });
+            ..ChosenPlan::default()
+        };
+        let shared = (self.earlier.iter().flat_map(|work| &work.log))
+            .filter(|one| {
+                one.name == chosen.name && (one.plan == chosen.plan || one.form.is_some())
+            })
+            .map(|one| (one.clone(), TrialSource::SameGate));
+        for (one, source) in shared.chain(self.cache.trials(&plan.name, &plan.plan)) {
+            self.work.adopt(
+                GateTrial {
+                    is_restored: true,
+                    ..one
+                },
+                source,
+            );
+        }
+        let mut was_replaced = false;
+        for one in self.work.log[known..].iter().filter(|one| one.is_current()) {
+            was_replaced |= one.is_replaced;
+            if let Some(tried) = one.trial.tried() {
+                self.work.untried.note(&plan.named, tried);
+            }
+        }
+        self.work.plans.push(chosen);
         self.schedule.slots.push(PlanSlot {
             time: plan.plan.time + TRIAL_OVERHEAD,
             rounds: if plan.is_repeatable { 1 } else { self.rounds },
@@ -161,14 +180,10 @@ impl<'a> GateQueue<'a> {
         });
         self.plans.push(QueuedPlan {
             plan,
-            form,
-            strongest,
+            form: PlanForm::new(),
             first: None,
         });
-        let was_replaced = self.restore_candidate(position);
-        if self.builds.previous.is_some() {
-            self.restore_previous(position);
-        }
+        self.choose_form(position)?;
         // Continue with the spare, so that its findings still count.
         let spares = &mut self.plans[position].plan.spares;
         if was_replaced && let Some(spare) = spares.pop() {
@@ -180,73 +195,61 @@ impl<'a> GateQueue<'a> {
 
     /// Returns all results. `why` explains why any remaining plan did not run.
     pub fn finish(mut self, why: &str) -> GateWork {
-        for (plan, slot) in self.evidence.plans().iter().zip(&self.schedule.slots) {
-            let samples = &plan.samples;
+        for (PlanEvidence { samples, .. }, slot) in
+            self.evidence.plans().iter().zip(&self.schedule.slots)
+        {
             let is_unrun = samples.role != PlanRole::Optional && samples.current().next().is_none();
-            if (is_unrun || slot.must_repeat)
-                && !slot.is_closed
-                && samples.role != PlanRole::Superseded
-            {
+            if (is_unrun || slot.must_repeat) && !slot.is_closed {
                 self.work
                     .missing
                     .push((samples.name.clone(), why.to_owned()));
                 self.work.unfinished.push(samples.name.clone());
             }
-            if self.evidence.has_previous() {
-                self.work.compared.push(samples.clone());
-            }
         }
         self.work
     }
 
-    fn samples(&self, position: usize) -> &PlanSamples {
-        &self.evidence.plans()[position].samples
-    }
-
-    /// Returns the form under which the cache keeps the results of all forms.
-    fn strongest(&self, position: usize) -> &GatePlan {
-        &self.plans[self.plans[position].strongest].plan
-    }
-
-    /// Adds a trial of the candidate to the results of this gate.
-    fn count(&mut self, position: usize, result: GateResult, has_new_run: bool) {
-        if let Some(tried) = result.trial.tried() {
-            self.work
-                .untried
-                .note(&self.plans[position].plan.named, tried);
-        }
+    /// Assesses and uploads the work after a change, together with a new run of the candidate.
+    fn update(&mut self, new_run: Option<&TrialRecord>) {
+        self.evidence = assess(&self.work, self.known.read());
         if let Some(share) = &mut self.share {
-            share.update(has_new_run.then_some(&result.trial), |work| {
-                work.done.push(result.clone())
-            });
+            share.update(new_run, |shared| shared.clone_from(&self.work));
         }
-        self.work.done.push(result);
     }
 
-    fn is_slow(&self, result: &GateResult) -> bool {
-        let outline = &self.work.outline;
-        result.trial.verdict == Some(Verdict::Valid)
-            && outline.baseline.is_slower(result, outline.slower)
+    fn log(&mut self, position: usize, result: GateTrial) -> anyhow::Result<()> {
+        let plan = &self.plans[position].plan;
+        let new_run = result.is_current().then(|| result.trial.clone());
+        if let Some(tried) = new_run.as_ref().and_then(TrialRecord::tried) {
+            self.work.untried.note(&plan.named, tried);
+        }
+        self.cache.add(&plan.plan, &result);
+        self.work.log.push(result);
+        let before = self.work.plans[position].blind_spots.clone();
+        let chosen = self.choose_form(position);
+        self.announce_blind_spots(position, &before);
+        self.update(new_run.as_ref());
+        chosen
     }
 
     /// Records a trial of the candidate, or sets it aside if it must be repeated in isolation.
     fn add_candidate(
         &mut self,
-        trial: &GateTrial,
-        mut result: GateResult,
+        trial: &RunningTrial,
+        mut result: GateTrial,
         dir: &Path,
     ) -> anyhow::Result<()> {
         let ScheduledTrial {
-            position,
-            side,
-            is_alone,
+            position, is_alone, ..
         } = trial.scheduled;
+        let is_chosen = trial.form == self.plans[position].form;
+        let is_unproven = self.evidence.plans()[position].samples.conclusive() == 0;
         // With a previous release, the comparison decides what host load explains.
         let is_load_induced = result.trial.note.parallel > 1
             && !self.evidence.has_previous()
             && has_only_load_symptoms(&result.trial, self.known);
-        let is_slow = self.samples(position).conclusive() == 0 && self.is_slow(&result);
-        let is_repeated = !is_alone && (is_load_induced || is_slow);
+        let is_slow = is_unproven && self.work.is_slow(&result);
+        let is_repeated = is_chosen && !is_alone && (is_load_induced || is_slow);
         let then = if is_repeated {
             "; repeating it in isolation"
         } else {
@@ -263,6 +266,9 @@ impl<'a> GateQueue<'a> {
         }
         self.retention
             .apply(&result.trial, &keep(dir, self.results)?);
+        if !is_chosen {
+            return self.log(position, result);
+        }
         self.schedule.slots[position].must_repeat = is_repeated;
         let QueuedPlan { plan, first, .. } = &mut self.plans[position];
         if is_repeated {
@@ -272,9 +278,6 @@ impl<'a> GateQueue<'a> {
         if let Some(first) = first.take().and_then(|first| first.speed) {
             result.speed = result.speed.map(|speed| speed.best(first));
         }
-        self.evidence
-            .add_trial(position, side, BuildSample::of(&result.trial));
-        let is_unproven = self.evidence.plans()[position].samples.conclusive() == 0;
         if result.trial.is_incomplete
             && is_unproven
             && let Some(spare) = plan.spares.pop()
@@ -288,10 +291,7 @@ impl<'a> GateQueue<'a> {
             let replacement = GatePlan::random(spare, std::mem::take(&mut plan.spares));
             self.add(replacement)?;
         }
-        self.cache
-            .add(side, &self.strongest(position).plan, &result);
-        self.count(position, result, true);
-        Ok(())
+        self.log(position, result)
     }
 
     fn announce_regressions(&mut self) {
@@ -324,20 +324,32 @@ impl<'a> GateQueue<'a> {
     }
 
     /// Records a trial that failed before any node was started.
-    fn add_failure(&mut self, trial: &GateTrial, reason: String) {
+    fn add_failure(&mut self, trial: &RunningTrial, reason: String) -> anyhow::Result<()> {
         let ScheduledTrial { position, side, .. } = trial.scheduled;
         print_timestamped(format_args!("{} failed to run: {reason}", trial.name));
+        let name = self.plans[position].plan.name.clone();
         if side == BuildSide::Candidate {
             // The plan or the host is at fault, so another attempt would fail too.
             self.schedule.slots[position].is_closed = true;
-            self.work
-                .missing
-                .push((self.samples(position).name.clone(), reason));
-        } else {
-            let mut record = TrialRecord::default();
-            record.note.failed = Some(reason);
-            self.evidence
-                .add_trial(position, side, BuildSample::of(&record));
+            self.work.missing.push((name, reason));
+            return Ok(());
+        }
+        let mut record = TrialRecord::default();
+        record.note.failed = Some(reason);
+        self.log(position, self.entry(trial, record))
+    }
+
+    fn entry(&self, trial: &RunningTrial, record: TrialRecord) -> GateTrial {
+        let ScheduledTrial {
+            position,
+            side,
+            ref form,
+            ..
+        } = trial.scheduled;
+        let plan = &self.plans[position].plan;
+        GateTrial {
+            form: plan.can_be_weakened().then(|| trial.form.clone()),
+            ..GateTrial::new(&plan.name, form, side, record)
         }
     }
 }
@@ -376,10 +388,10 @@ fn outcome(trial: &TrialRecord) -> String {
 }
 
 impl TrialQueue for GateQueue<'_> {
-    type About = GateTrial;
+    type About = RunningTrial;
     type Result = (ExaminedTrial, Option<Speed>, Option<StartFailure>);
 
-    fn next(&mut self) -> anyhow::Result<NextTrial<GateTrial>> {
+    fn next(&mut self) -> anyhow::Result<NextTrial<RunningTrial>> {
         self.announce_regressions();
         let Some(scheduled) = self
             .schedule
@@ -387,7 +399,18 @@ impl TrialQueue for GateQueue<'_> {
         else {
             return Ok(NextTrial::Nothing);
         };
-        let QueuedPlan { plan, first, .. } = &self.plans[scheduled.position];
+        let QueuedPlan { plan, form, first } = &self.plans[scheduled.position];
+        // The log has every form other than the chosen one.
+        let logged = self
+            .work
+            .log
+            .iter()
+            .find(|one| one.name == plan.name && one.plan == scheduled.form);
+        let form = logged
+            .and_then(|one| one.form.as_ref())
+            .unwrap_or(form)
+            .clone();
+        let in_form = plan.in_form(&form)?;
         let mut name = plan.name.clone();
         if name == RANDOM {
             let so_far = self.plans[..=scheduled.position]
@@ -399,16 +422,18 @@ impl TrialQueue for GateQueue<'_> {
             name += &format!(" on the {}", scheduled.side);
         }
         let control = match scheduled.side {
-            BuildSide::Previous => kms::control(&plan.plan, self.builds),
+            BuildSide::Previous => kms::control(&in_form, self.builds),
             BuildSide::Candidate => None,
         };
         if control.is_some() {
             name += " (with a KEK file)";
         }
-        let about = GateTrial {
+        let is_alone = scheduled.is_alone;
+        let about = RunningTrial {
+            programs: self.builds.programs(&in_form, scheduled.side),
             scheduled,
+            form,
             name,
-            programs: self.builds.programs(&plan.plan, scheduled.side),
             note: TrialNote {
                 origin: TrialOrigin::Gate,
                 repeats: first.as_ref().map(|first| first.trial.id.clone()),
@@ -418,10 +443,10 @@ impl TrialQueue for GateQueue<'_> {
             },
         };
         let trial = Trial {
-            plan: control.unwrap_or_else(|| plan.plan.clone()),
+            plan: control.unwrap_or(in_form),
             about,
         };
-        Ok(if scheduled.is_alone {
+        Ok(if is_alone {
             NextTrial::Alone(trial)
         } else {
             NextTrial::Concurrent(trial)
@@ -432,11 +457,11 @@ impl TrialQueue for GateQueue<'_> {
         clock::now() - self.started >= self.schedule.limit
     }
 
-    fn binaries(trial: &Trial<GateTrial>) -> Option<&Programs> {
+    fn binaries(trial: &Trial<RunningTrial>) -> Option<&Programs> {
         Some(&trial.about.programs)
     }
 
-    fn examine(trial: &Trial<GateTrial>, mut finished: FinishedTrial) -> Self::Result {
+    fn examine(trial: &Trial<RunningTrial>, mut finished: FinishedTrial) -> Self::Result {
         // A signal must not erase a violation that the trial had already caused.
         finished.was_stopped &= !finished
             .run
@@ -474,16 +499,12 @@ impl TrialQueue for GateQueue<'_> {
         )
     }
 
-    fn name(trial: &Trial<GateTrial>) -> String {
+    fn name(trial: &Trial<RunningTrial>) -> String {
         trial.about.name.clone()
     }
 
     fn results(&self) -> String {
-        let plans = self
-            .evidence
-            .plans()
-            .iter()
-            .filter(|plan| plan.samples.role != PlanRole::Superseded);
+        let plans = self.evidence.plans()[..self.plans.len()].iter();
         let tested = plans.clone().filter(|plan| {
             matches!(
                 status(&plan.samples, self.evidence.has_previous()),
@@ -493,7 +514,7 @@ impl TrialQueue for GateQueue<'_> {
         let open = self
             .evidence
             .comparisons()
-            .filter(|one| one.is_open)
+            .filter(|one| one.next.is_some())
             .count();
         format!(
             "{} of {} plans tested, {open} to compare",
@@ -504,47 +525,34 @@ impl TrialQueue for GateQueue<'_> {
 
     fn done(
         &mut self,
-        trial: Trial<GateTrial>,
+        trial: Trial<RunningTrial>,
         (examined, speed, failure): Self::Result,
     ) -> anyhow::Result<()> {
         let Trial { plan, about: trial } = trial;
         let ScheduledTrial { position, side, .. } = trial.scheduled;
-        self.schedule.finish(trial.scheduled);
+        self.schedule.finish(&trial.scheduled);
         self.builds.ensure_unchanged(self.identities)?;
         let (record, dir) = match examined {
             Ok(Some(examined)) => examined,
             Ok(None) => return Ok(()),
-            Err(reason) => {
-                self.add_failure(&trial, reason);
-                return Ok(());
-            }
+            Err(reason) => return self.add_failure(&trial, reason),
         };
         if let Some(failure) = failure {
             self.stage.add_failure(&plan, failure)?;
         } else if record.verdict.is_some() {
             self.stage.add_success(&plan);
         }
-        let QueuedPlan { plan, form, .. } = &self.plans[position];
-        let result = GateResult {
-            form: plan.can_be_weakened().then(|| form.clone()),
-            name: self.samples(position).name.clone(),
-            plan: self.samples(position).plan.clone(),
-            trial: record,
+        let result = GateTrial {
             speed,
-            is_replaced: false,
+            ..self.entry(&trial, record)
         };
         if side == BuildSide::Candidate {
-            self.add_candidate(&trial, result, &dir)?;
-            return self.choose_form(position);
+            return self.add_candidate(&trial, result, &dir);
         }
         print_timestamped(format_args!("{} {}", trial.name, outcome(&result.trial)));
-        self.cache
-            .add(side, &self.strongest(position).plan, &result);
-        self.evidence
-            .add_trial(position, side, BuildSample::of(&result.trial));
         // Runs of the previous release would appear among the candidate's findings.
         discard(&dir);
-        self.choose_form(position)
+        self.log(position, result)
     }
 }
 

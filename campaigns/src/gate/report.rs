@@ -11,11 +11,11 @@ use serde::Serialize;
 use super::baseline::Baseline;
 use super::blind_spot::BlindSpot;
 use super::compared::ComparedFinding;
-use super::comparison::ComparisonResult;
-use super::result::RANDOM;
-use super::samples::BuildSample;
+use super::log::RANDOM;
 use super::speed::Speed;
 use super::suite::PlanForm;
+use crate::compare::samples::BuildSample;
+use crate::compare::symptom::ComparisonResult;
 use crate::findings::waiver::Waiver;
 
 #[derive(Debug, Serialize)]

@@ -1,11 +1,14 @@
 //! Chooses the next trial of a gate from the evidence so far.
+//!
+//! After a regression, the gate runs each remaining plan once, and confirms only other frequent new findings.
 
 use std::time::Duration;
 
-use super::comparison::{ComparisonResult, SymptomComparison};
-use super::evidence::{GateEvidence, PlanEvidence, SUSPECT};
-use super::samples::{BuildSide, PlanRole};
 use super::status::{PlanStatus, status};
+use crate::compare::evidence::{BuildEvidence, PlanEvidence};
+use crate::compare::rules::SUSPECT;
+use crate::compare::samples::{BuildSide, PlanRole};
+use crate::compare::symptom::{ComparisonResult, NextStep, SymptomComparison};
 
 /// Trials that the decision does not need must end within this share of the time limit. The rest is reserved for
 /// comparing what they find.
@@ -26,24 +29,25 @@ pub struct PlanSlot {
     pub trials_for_choice: usize,
     /// Whether the plan shows if the previous release has the [stage](super::stage) that the suite assumes.
     pub checks_stage: bool,
-    /// The number of running trials, indexed by [`BuildSide`].
-    pub running: [usize; 2],
     /// Whether a trial was set aside, and must be repeated in isolation.
     pub must_repeat: bool,
     /// Whether the plan can't run at all.
     pub is_closed: bool,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScheduledTrial {
     pub position: usize,
+    /// The digest of the form.
+    pub form: String,
     pub side: BuildSide,
     pub is_alone: bool,
 }
 
 pub struct GateSchedule {
-    /// One slot for each plan of the evidence.
+    /// One slot for each chosen plan, in the order of the evidence.
     pub slots: Vec<PlanSlot>,
+    pub running: Vec<ScheduledTrial>,
     pub limit: Duration,
     /// [`OPTIONAL_SHARE`] or [`SUITE_OPTIONAL_SHARE`].
     pub optional_share: f64,
@@ -97,10 +101,23 @@ impl Wish {
 
 impl GateSchedule {
     /// Returns the most useful trial that fits into the time limit, and counts it as running.
-    pub fn start(&mut self, evidence: &GateEvidence, elapsed: Duration) -> Option<ScheduledTrial> {
+    pub fn start(&mut self, evidence: &BuildEvidence, elapsed: Duration) -> Option<ScheduledTrial> {
         let regressions: Vec<&SymptomComparison> = evidence.regressions().collect();
-        let mut best: Option<(usize, Wish)> = None;
-        for (position, (plan, slot)) in evidence.plans().iter().zip(&self.slots).enumerate() {
+        let mut best: Option<(usize, &String, Wish)> = None;
+        let chosen = &evidence.plans()[..self.slots.len()];
+        for (at, plan) in evidence.plans().iter().enumerate() {
+            let position = match plan.samples.role {
+                PlanRole::Superseded => chosen
+                    .iter()
+                    .position(|one| one.samples.name == plan.samples.name)?,
+                _ => at,
+            };
+            let (slot, form) = (&self.slots[position], &plan.samples.plan);
+            let running = [BuildSide::Candidate, BuildSide::Previous].map(|side| {
+                let all = self.running.iter();
+                all.filter(|one| (one.position, &one.form, one.side) == (position, form, side))
+                    .count()
+            });
             // After a regression the release is blocked anyway. Only look for other obvious regressions, in the plans and
             // workloads that the known ones don't affect.
             let shown = Vec::from_iter(
@@ -119,38 +136,44 @@ impl GateSchedule {
             let compared = (plan.comparisons.iter())
                 .filter(|one| regressions.is_empty() || !is_affected(one) && is_obvious(one))
                 .filter(|one| is_worth_comparing(one, plan.samples.role))
-                .filter_map(|one| for_comparison(one, slot));
-            let own = (Self::for_plan(plan, slot, evidence.has_previous())).filter(|_| {
-                regressions.is_empty()
-                    || plan.samples.current().count() < if shown.is_empty() { 2 } else { 1 }
-            });
+                .filter_map(|one| for_comparison(one, running));
+            let own = (Self::for_plan(plan, slot, evidence.has_previous()))
+                .filter(|_| running == [0, 0])
+                .filter(|_| {
+                    regressions.is_empty()
+                        || plan.samples.current().count() < if shown.is_empty() { 2 } else { 1 }
+                });
             for wish in compared.chain(own) {
                 let share = match wish.need {
                     Need::Optional | Need::Random if !regressions.is_empty() => continue,
                     Need::Optional | Need::Random => self.optional_share,
                     _ => 1.0,
                 };
-                let is_best = (best.as_ref()).is_none_or(|(_, best)| {
+                let is_best = (best.as_ref()).is_none_or(|(.., best)| {
                     (wish.need, best.priority) < (best.need, wish.priority)
                 });
                 if is_best
                     && (elapsed + slot.time).as_secs_f64() <= share * self.limit.as_secs_f64()
                 {
-                    best = Some((position, wish));
+                    best = Some((position, form, wish));
                 }
             }
         }
-        let (position, Wish { side, is_alone, .. }) = best?;
-        self.slots[position].running[side as usize] += 1;
-        Some(ScheduledTrial {
+        let (position, form, Wish { side, is_alone, .. }) = best?;
+        let trial = ScheduledTrial {
             position,
+            form: form.clone(),
             side,
             is_alone,
-        })
+        };
+        self.running.push(trial.clone());
+        Some(trial)
     }
 
-    pub fn finish(&mut self, trial: ScheduledTrial) {
-        self.slots[trial.position].running[trial.side as usize] -= 1;
+    pub fn finish(&mut self, trial: &ScheduledTrial) {
+        if let Some(at) = self.running.iter().position(|one| one == trial) {
+            self.running.swap_remove(at);
+        }
     }
 
     /// Returns the trial that a plan needs regardless of its findings.
@@ -159,7 +182,7 @@ impl GateSchedule {
         slot: &PlanSlot,
         has_previous: bool,
     ) -> Option<Wish> {
-        if slot.running != [0, 0] || samples.role == PlanRole::Superseded {
+        if samples.role == PlanRole::Superseded {
             return None;
         }
         if slot.must_repeat {
@@ -239,21 +262,21 @@ fn is_worth_comparing(one: &SymptomComparison, role: PlanRole) -> bool {
     role != PlanRole::Superseded || one.result >= ComparisonResult::Waived
 }
 
-/// Returns the trial that advances a comparison. The builds alternate, so that both see the same host load.
-fn for_comparison(one: &SymptomComparison, slot: &PlanSlot) -> Option<Wish> {
-    let [candidate, previous] = slot.running;
+/// Returns the trial that advances a comparison.
+fn for_comparison(one: &SymptomComparison, running: [usize; 2]) -> Option<Wish> {
+    let ([candidate, previous], next) = (running, one.next?);
     let most_running = match one.previous.trials {
         // The next trial of the previous release may settle the comparison.
         0 => 1,
-        trials if one.awaits_previous => trials.div_ceil(2),
+        trials if next == NextStep::Previous => trials.div_ceil(2),
         // A suspected regression is likely to need several more pairs, so two may run concurrently.
         _ if one.suspicion > SUSPECT => 4,
         _ => 2,
     };
-    if !one.is_open || one.failure.is_some() || candidate + previous >= most_running {
+    if one.failure.is_some() || candidate + previous >= most_running {
         return None;
     }
-    if one.awaits_previous {
+    if next == NextStep::Previous {
         // This may take all the time that is left, so it follows the work that is bounded.
         return Some(Wish {
             side: BuildSide::Previous,
@@ -261,11 +284,7 @@ fn for_comparison(one: &SymptomComparison, slot: &PlanSlot) -> Option<Wish> {
             ..Wish::candidate(Need::Last)
         });
     }
-    let side = if one.previous.trials + previous <= one.repeats + candidate {
-        BuildSide::Previous
-    } else {
-        BuildSide::Candidate
-    };
+    let side = one.unpaired_side(running);
     let need = match one.result {
         ComparisonResult::Undecided if one.depth() >= PATIENT_DEPTH && one.suspicion < 1.0 => {
             Need::Last
@@ -279,6 +298,8 @@ fn for_comparison(one: &SymptomComparison, slot: &PlanSlot) -> Option<Wish> {
         priority: one.suspicion,
         side,
         // Isolation is unnecessary if the first trials of the previous release show the symptom too.
-        is_alone: one.needs_isolation && side == BuildSide::Candidate && one.previous.trials > 1,
+        is_alone: next == NextStep::Isolation
+            && side == BuildSide::Candidate
+            && one.previous.trials > 1,
     })
 }

@@ -1,17 +1,16 @@
 //! The status and results that each shard of a gate uploads to the shared results location.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use keyquake_judge::Verdict;
 use serde::{Deserialize, Serialize};
 
 use super::baseline::Baseline;
 use super::blind_spot::BlindSpot;
-use super::evidence::GateEvidence;
 use super::identity::short_name;
-use super::result::{GateResult, RANDOM};
-use super::samples::{PlanRole, PlanSamples};
+use super::log::{GateTrial, RANDOM, TrialSource};
 use crate::campaign::named::Untried;
+use crate::compare::samples::{BuildSide, PlanRole};
 use crate::findings::damage::Damage;
 use crate::findings::known::KnownFindings;
 use crate::findings::waiver::Waiver;
@@ -30,8 +29,10 @@ pub struct GateWork {
     /// The gate file's name without its extension.
     pub gate: String,
     pub outline: GateOutline,
-    /// The trials of the candidate.
-    pub done: Vec<GateResult>,
+    /// This shard's plans, each in its chosen form.
+    pub plans: Vec<ChosenPlan>,
+    /// The trials of both builds, oldest first.
+    pub log: Vec<GateTrial>,
     /// The name of each trial without a result, and the reason.
     pub missing: Vec<(String, String)>,
     /// The names in `missing` that were still waiting when the gate ended.
@@ -39,28 +40,62 @@ pub struct GateWork {
     pub unfinished: Vec<String>,
     /// The faults and settings in the gate file that none of this shard's random trials has covered.
     pub untried: Untried,
-    /// The results of this shard's plans on both builds, if there is a previous release.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub compared: Vec<PlanSamples>,
-    /// The form of each of this shard's built-in plans, by name.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub forms: BTreeMap<String, ChosenForm>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct ChosenForm {
+#[serde(default)]
+pub struct ChosenPlan {
+    pub name: String,
     /// The digest of the form.
     pub plan: String,
-    /// The IDs of the situations that it must reach.
+    /// See [`PlanSamples::is_repeatable`](crate::compare::samples::PlanSamples::is_repeatable).
+    pub is_repeatable: bool,
+    /// The IDs of the situations that the form must reach.
     pub situations: Vec<String>,
-    /// What it omits.
+    /// What the form omits.
     pub blind_spots: Vec<BlindSpot>,
 }
 
 impl GateWork {
+    /// Returns the chosen form of a plan that is not random.
+    pub fn chosen(&self, name: &str) -> Option<&ChosenPlan> {
+        self.plans
+            .iter()
+            .find(|one| one.name == name && name != RANDOM)
+    }
+
     /// Returns whether the gate has chosen another form of a plan than the one with this digest.
     pub fn is_superseded(&self, name: &str, digest: &str) -> bool {
-        self.forms.get(name).is_some_and(|form| form.plan != digest)
+        let is_chosen = |one: &ChosenPlan| one.name == name && one.plan == digest;
+        self.chosen(name).is_some() && !self.plans.iter().any(is_chosen)
+    }
+
+    /// Returns whether a valid trial is slower than the baseline.
+    pub fn is_slow(&self, one: &GateTrial) -> bool {
+        one.trial.verdict == Some(Verdict::Valid)
+            && self.outline.baseline.is_slower(one, self.outline.slower)
+    }
+
+    /// Adds a trial of another process to the log, if it counts and is new.
+    pub fn adopt(&mut self, mut one: GateTrial, source: TrialSource) {
+        let is_same = |other: &GateTrial| other.side == one.side && other.trial.id == one.trial.id;
+        if !one.counts(source) {
+            return;
+        }
+        if let Some(at) = self.log.iter().position(is_same) {
+            // The shard's last process may have repeated the trial, which must not excuse its violation in a merge.
+            self.log[at].is_earlier &= one.is_earlier || source != TrialSource::RestartedShard;
+            return;
+        }
+        // The gate does not retry these results by itself, so they would block every later process too.
+        let needs_repeat = one.side == BuildSide::Candidate
+            && (self.is_slow(&one)
+                || one.sample().gap.is_some()
+                    && !self.outline.role(&one.name).must_complete()
+                    && !one.is_replaced);
+        one.is_earlier |=
+            source == TrialSource::EarlierGate || source == TrialSource::SameGate && needs_repeat;
+        self.log.push(one);
     }
 }
 
@@ -102,9 +137,15 @@ pub struct GateOutline {
 }
 
 impl GateOutline {
-    /// Returns the evidence of this gate before any trial.
-    pub fn evidence(&self) -> GateEvidence {
-        GateEvidence::new(!self.previous.is_empty(), self.plans.len() + self.random)
+    pub fn has_previous(&self) -> bool {
+        !self.previous.is_empty()
+    }
+
+    /// Returns whether both builds consist of the same files, and no script can start something else.
+    pub fn are_builds_identical(&self) -> bool {
+        self.has_previous()
+            && self.name.is_none()
+            && short_name(&self.previous) == short_name(&self.programs)
     }
 
     pub fn role(&self, plan: &str) -> PlanRole {
@@ -159,6 +200,11 @@ impl ShardWork for GateWork {
     }
 
     fn runs(&self) -> impl Iterator<Item = &str> {
-        self.done.iter().map(|result| result.trial.id.as_str())
+        let current = self.log.iter().filter(|one| one.is_current());
+        current.map(|one| one.trial.id.as_str())
+    }
+
+    fn upgrade(stored: &mut serde_json::Value) -> serde_json::Result<()> {
+        crate::upgrade::gate_shards::add_log(stored)
     }
 }

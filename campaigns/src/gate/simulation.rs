@@ -4,19 +4,21 @@
 
 use std::time::Duration;
 
-use keyquake_findings::Severity;
+use keyquake_findings::{FindingOccurrence, Severity};
 use keyquake_judge::Verdict;
 use keyquake_nemesis::SeededRng;
-use keyquake_trials::TrialRecord;
+use keyquake_trials::{JobShard, TrialRecord};
 
+use super::assess::assess;
 use super::decision::decide;
-use super::decision::tests::{compared_suite, decided, scope};
-use super::evidence::GateEvidence;
+use super::decision::tests::{decided, scope, with_outline};
+use super::log::GateTrial;
+use super::merge::merged_report;
 use super::report::{Problem, ProblemKind};
-use super::samples::{BuildSample, BuildSide, PlanRole, PlanSamples};
 use super::schedule::{GateSchedule, OPTIONAL_SHARE, PlanSlot, SUITE_OPTIONAL_SHARE};
-use super::session::GateWork;
+use super::session::{ChosenPlan, GateSession, GateWork};
 use crate::campaign::file::SUITE_ROUNDS;
+use crate::compare::samples::BuildSide;
 use crate::findings::known::KnownFindings;
 use crate::findings::tracked::tests::trial;
 
@@ -58,7 +60,7 @@ const SEVERITIES: [Severity; 5] = [
 ];
 
 struct Bug {
-    sample: BuildSample,
+    found: FindingOccurrence,
     plans: Vec<usize>,
     /// The rate on the candidate and on the previous release.
     percent: [u64; 2],
@@ -90,15 +92,16 @@ impl Store {
 
     /// Adds a bug under this many plans. Half of the bugs that affect availability are crashes.
     fn add_bug(&mut self, percent: [u64; 2], plans: usize, severity: Option<Severity>) {
-        let mut sample = BuildSample::of(&trial("", &[&self.bugs.len().to_string()]));
+        let mut found = trial("", &[&self.bugs.len().to_string()])
+            .occurrences
+            .remove(0);
         let drawn = SEVERITIES[self.rng.below(5) as usize];
-        let found = &mut sample.occurrences[0];
         found.severity = severity.unwrap_or(drawn);
         found.violations[0].is_fatal =
             found.severity == Severity::Availability && (severity.is_some() || self.rng.once_in(2));
         let plans = self.rng.shuffled(&Vec::from_iter(0..self.shape.plans))[..plans].to_vec();
         self.bugs.push(Bug {
-            sample,
+            found,
             plans,
             percent,
         });
@@ -115,15 +118,17 @@ impl Store {
             optional_share,
             ..
         } = self.shape;
-        let mut evidence = GateEvidence::new(true, plans);
-        for plan in 0..plans {
-            evidence.add_plan(PlanSamples {
-                name: plan.to_string(),
-                role: PlanRole::Suite,
-                is_repeatable: plan >= races,
-                ..PlanSamples::default()
-            });
-        }
+        let chosen = |plan: usize| ChosenPlan {
+            name: plan.to_string(),
+            is_repeatable: plan >= races,
+            ..ChosenPlan::default()
+        };
+        let mut work = with_outline(GateWork {
+            plans: (0..plans).map(chosen).collect(),
+            ..GateWork::default()
+        });
+        // Assessing the whole log after each trial would be too slow for this many gates.
+        let mut evidence = assess(&work, &KnownFindings::default());
         let slot = |plan| PlanSlot {
             rounds: if plan < races { rounds } else { 1 },
             time: seconds(1),
@@ -131,38 +136,37 @@ impl Store {
         };
         let mut schedule = GateSchedule {
             slots: (0..plans).map(slot).collect(),
+            running: Vec::new(),
             limit: seconds(limit),
             optional_share,
         };
         let mut trials = 0;
         while let Some(next) = schedule.start(&evidence, seconds(trials)) {
-            let mut sample = BuildSample::default();
+            let mut record = TrialRecord {
+                id: trials.to_string(),
+                verdict: Some(Verdict::Valid),
+                ..TrialRecord::default()
+            };
             for bug in self
                 .bugs
                 .iter()
                 .filter(|bug| bug.plans.contains(&next.position))
             {
                 if self.rng.below(100) < bug.percent[next.side as usize] {
-                    sample.occurrences.extend(bug.sample.occurrences.clone());
+                    record.occurrences.push(bug.found.clone());
+                    record.verdict = Some(Verdict::Violated);
                 }
             }
             if trials >= working {
-                sample = BuildSample::of(&TrialRecord::default());
+                record = TrialRecord::default();
             }
-            schedule.finish(next);
-            evidence.add_trial(next.position, next.side, sample);
+            schedule.finish(&next);
+            let one = GateTrial::new(&next.position.to_string(), "", next.side, record);
+            evidence.add_trial(next.position, next.side, one.sample());
+            work.log.push(one);
             trials += 1;
         }
-        (
-            compared_suite(
-                evidence
-                    .plans()
-                    .iter()
-                    .map(|plan| plan.samples.clone())
-                    .collect(),
-            ),
-            trials,
-        )
+        (work, trials)
     }
 }
 
@@ -236,37 +240,99 @@ fn intermittent_crashes_are_blocked() {
 #[test]
 fn every_plan_runs_before_any_comparison() {
     let (work, _) = Store::new(SUITE, 16).gate(SUITE.plans, usize::MAX);
-    assert!(work.compared.iter().all(|plan| plan.candidate.len() == 1));
+    let evidence = assess(&work, &KnownFindings::default());
+    assert!(
+        evidence
+            .plans()
+            .iter()
+            .all(|plan| plan.samples.candidate.len() == 1)
+    );
 }
 
 #[test]
 fn a_superseded_form_runs_only_for_comparisons_that_block() {
-    let needs_trial = |role, previous: [&[&str]; 3]| {
-        let mut evidence = GateEvidence::new(true, 1);
-        let position = evidence.add_plan(PlanSamples {
-            role,
-            ..PlanSamples::default()
+    let needs_trial = |form: &str, previous: [&[&str]; 3]| {
+        let chosen = ChosenPlan {
+            name: "a".to_owned(),
+            plan: "chosen".to_owned(),
+            ..ChosenPlan::default()
+        };
+        let mut work = with_outline(GateWork {
+            plans: vec![chosen],
+            ..GateWork::default()
         });
         let candidate: [&[&str]; 3] = [&["bug"], &[], &["bug"]];
         for (side, trials) in [
             (BuildSide::Candidate, candidate),
             (BuildSide::Previous, previous),
         ] {
-            for found in trials {
-                evidence.add_trial(position, side, BuildSample::of(&trial("", found)));
-            }
+            work.log
+                .extend(trials.map(|found| GateTrial::new("a", form, side, trial("", found))));
         }
+        work.log.push(GateTrial::new(
+            "a",
+            "chosen",
+            BuildSide::Candidate,
+            trial("", &[]),
+        ));
         let mut schedule = GateSchedule {
             slots: vec![PlanSlot::default()],
+            running: Vec::new(),
             limit: Duration::from_secs(1),
             optional_share: SUITE_OPTIONAL_SHARE,
         };
-        schedule.start(&evidence, Duration::ZERO).is_some()
+        let next = schedule.start(&assess(&work, &KnownFindings::default()), Duration::ZERO);
+        next.is_some_and(|next| next.form == form)
     };
     let old_bug: [&[&str]; 3] = [&["bug"], &[], &["bug"]];
-    assert!(needs_trial(PlanRole::Suite, old_bug));
-    assert!(!needs_trial(PlanRole::Superseded, old_bug));
-    assert!(needs_trial(PlanRole::Superseded, [&[]; 3]));
+    assert!(needs_trial("chosen", old_bug));
+    assert!(!needs_trial("stronger", old_bug));
+    assert!(needs_trial("stronger", [&[]; 3]));
+}
+
+#[test]
+fn splitting_a_log_across_shards_changes_nothing() {
+    let known = KnownFindings::default();
+    for seed in 0..17 {
+        let mut store = Store::new(LISTED, seed);
+        store.add_bug([30 * (seed % 4), 0], 2, None);
+        let (work, _) = store.gate(LISTED.limit, usize::MAX);
+        let shard = |(plans, number): (&[ChosenPlan], u32)| {
+            let mut own = GateWork {
+                plans: plans.to_vec(),
+                ..work.clone()
+            };
+            own.log
+                .retain(|one| plans.iter().any(|plan| plan.name == one.name));
+            let part = JobShard {
+                job: "job".to_owned(),
+                shard: format!("{number}/3").parse().unwrap(),
+            };
+            GateSession {
+                is_done: true,
+                ..GateSession::new(part, own)
+            }
+        };
+        let shards = Vec::from_iter(
+            work.plans
+                .chunks(LISTED.plans.div_ceil(3))
+                .zip(1..)
+                .map(shard),
+        );
+        let [whole, merged] =
+            [decided(&work), merged_report(&shards, Vec::new(), &known)].map(|report| {
+                let problems =
+                    Vec::from_iter(report.problems.iter().map(|one| (one.kind, &one.name)));
+                serde_json::json!([
+                    report.verdict,
+                    problems,
+                    report.plans,
+                    report.compared,
+                    report.blind_spots
+                ])
+            });
+        assert_eq!(whole, merged, "seed {seed}");
+    }
 }
 
 #[test]
@@ -314,7 +380,7 @@ fn a_regression_does_not_hide_one_in_another_workload_of_its_plan() {
         store.add_bug([100, 0], 1, Some(severity));
         let bug = store.bugs.last_mut().unwrap();
         bug.plans = plans.collect();
-        bug.sample.occurrences[0].violations[0].workload = Some(workload.to_owned());
+        bug.found.violations[0].workload = Some(workload.to_owned());
     }
     let (work, _) = store.gate(SUITE.limit, usize::MAX);
     assert_eq!(decided(&work).problems.len(), 2);

@@ -3,7 +3,7 @@
 use keyquake_findings::{FindingOccurrence, Severity};
 use keyquake_trials::situations::SituationCount;
 
-use super::samples::{BuildSample, BuildSide, PlanRole, PlanSamples};
+use crate::compare::samples::{BuildSample, BuildSide, PlanRole, PlanSamples};
 
 /// How often a plan of the suite, or one that can be compared, is tried before the gate gives up on it.
 const ATTEMPTS: usize = 6;

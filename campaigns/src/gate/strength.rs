@@ -15,8 +15,8 @@ use std::collections::BTreeSet;
 use keyquake_findings::{FindingOccurrence, ViolationGroup};
 use keyquake_plan::Plan;
 
-use super::samples::{BuildSample, is_harm};
 use super::suite::{PlanForm, PlanForms, Weakening, WeakerStep};
+use crate::compare::samples::{BuildSample, is_harm};
 
 /// The number of trials that show whether a result is repeatable.
 const CONFIRMING_TRIALS: usize = 2;

@@ -21,8 +21,8 @@ use self::builds::KeptBuilds;
 use self::suspects::{ComparisonTrial, Suspects};
 use crate::campaign::build_change::BuildChange;
 use crate::campaign::nightly::{CampaignQueue, TRIAL_OVERHEAD, TrialReason};
+use crate::compare::samples::BuildSide;
 use crate::findings::origin::FindingOrigin;
-use crate::gate::samples::BuildSide;
 
 /// Replays may use this share of the elapsed time. Pacing them leaves time for a severe finding that appears late.
 const TIME_SHARE: f64 = 1.0 / 3.0;

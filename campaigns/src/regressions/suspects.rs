@@ -4,10 +4,10 @@ use keyquake_findings::{FindingOccurrence, Severity, ViolationGroup};
 use keyquake_plan::Plan;
 use keyquake_trials::TrialRecord;
 
+use crate::compare::evidence::BuildEvidence;
+use crate::compare::samples::{BuildSample, BuildSide, PlanRole, PlanSamples};
+use crate::compare::symptom::{ComparisonResult, NextStep, SymptomComparison};
 use crate::findings::origin::{BuildComparison, BuildComparisons, FindingOrigin};
-use crate::gate::comparison::{ComparisonResult, SymptomComparison};
-use crate::gate::evidence::GateEvidence;
-use crate::gate::samples::{BuildSample, BuildSide, PlanRole, PlanSamples};
 
 /// The limit on the trials of one plan on each build. It suffices for most bugs that occur in every second trial.
 const TRIALS_MAX: usize = 30;
@@ -24,8 +24,8 @@ struct Suspect {
 
 struct ReplayedPlan {
     plan: Plan,
-    /// The number of trials that have started on the current and on the previous build, including the original one.
-    started: [usize; 2],
+    /// The number of running trials, indexed by [`BuildSide`].
+    running: [usize; 2],
     /// Why the plan cannot be replayed.
     failure: Option<String>,
 }
@@ -41,7 +41,7 @@ pub struct ComparisonTrial {
 pub struct Suspects {
     all: Vec<Suspect>,
     plans: Vec<ReplayedPlan>,
-    evidence: GateEvidence,
+    evidence: BuildEvidence,
 }
 
 impl Suspects {
@@ -50,7 +50,7 @@ impl Suspects {
         Suspects {
             all: Vec::new(),
             plans: Vec::new(),
-            evidence: GateEvidence::new(true, 1),
+            evidence: BuildEvidence::new(Vec::new(), true, 1),
         }
     }
 
@@ -67,7 +67,7 @@ impl Suspects {
         let position = known.unwrap_or_else(|| {
             self.plans.push(ReplayedPlan {
                 plan,
-                started: [1, 0],
+                running: [0, 0],
                 failure: None,
             });
             self.evidence.add_plan(PlanSamples {
@@ -114,12 +114,12 @@ impl Suspects {
         let undecided = self.all.iter().filter_map(|suspect| {
             let (one, replayed) = (self.deciding(suspect)?, &self.plans[suspect.plan]);
             let samples = &self.evidence.plans()[suspect.plan].samples;
-            let [current, previous] = replayed.started;
-            let running = current + previous - samples.candidate.len() - samples.previous.len();
+            let [current, previous] = replayed.running;
             // One trial of the previous build settles most old bugs, so concurrency grows with the results.
             let is_due = origin(one) == FindingOrigin::Undecided
-                && running <= samples.previous.len()
-                && previous < TRIALS_MAX
+                && current + previous <= samples.previous.len()
+                && samples.previous.len() + previous < TRIALS_MAX
+                && samples.candidate.len() + current <= TRIALS_MAX
                 && obstacle(one, replayed).is_none()
                 && is_wanted(&suspect.id, &replayed.plan);
             is_due.then_some((suspect, one))
@@ -127,26 +127,23 @@ impl Suspects {
         // A severe finding that does not reproduce must not use up the time of the others.
         let (suspect, one) =
             undecided.min_by_key(|(suspect, one)| (misses(one) / 2, suspect.severity))?;
-        let (plan, needs_isolation) = (suspect.plan, one.needs_isolation);
+        let plan = suspect.plan;
+        let side = one.unpaired_side(self.plans[plan].running);
+        let needs_isolation = one.next == Some(NextStep::Isolation) && side == BuildSide::Candidate;
         let replayed = &mut self.plans[plan];
-        let is_previous = replayed.started[1] < replayed.started[0];
-        replayed.started[usize::from(is_previous)] += 1;
-        let side = if is_previous {
-            BuildSide::Previous
-        } else {
-            BuildSide::Candidate
-        };
+        replayed.running[side as usize] += 1;
         Some((
             ComparisonTrial {
                 plan,
                 side,
-                needs_isolation: needs_isolation && !is_previous,
+                needs_isolation,
             },
             replayed.plan.clone(),
         ))
     }
 
     pub fn record(&mut self, trial: ComparisonTrial, record: &TrialRecord) {
+        self.plans[trial.plan].running[trial.side as usize] -= 1;
         self.evidence
             .add_trial(trial.plan, trial.side, BuildSample::of(record));
     }

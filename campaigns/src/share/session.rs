@@ -30,6 +30,11 @@ pub trait ShardWork: Clone + Send + Serialize + DeserializeOwned + 'static {
     fn runs(&self) -> impl Iterator<Item = &str> {
         std::iter::empty()
     }
+
+    /// Converts a session that an earlier version has stored.
+    fn upgrade(_stored: &mut serde_json::Value) -> serde_json::Result<()> {
+        Ok(())
+    }
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -107,8 +112,12 @@ impl<W: ShardWork> ShardSession<W> {
     }
 
     pub fn read(bytes: &[u8]) -> anyhow::Result<Self> {
-        let session: Self =
-            serde_json::from_slice(bytes).context("the shard's status record is corrupt")?;
+        let parse = || {
+            let mut stored = serde_json::from_slice(bytes)?;
+            W::upgrade(&mut stored)?;
+            serde_json::from_value::<Self>(stored)
+        };
+        let session = parse().context("the shard's status record is corrupt")?;
         ensure!(
             session.format <= FORMAT,
             "unsupported format {} (this version of keyquake supports up to {FORMAT})",

@@ -5,12 +5,12 @@ use keyquake_results::counted;
 use keyquake_trials::clock;
 use keyquake_trials::situations::SITUATIONS;
 
+use crate::compare::evidence::BuildEvidence;
+use crate::compare::samples::{BuildSample, PlanRole, PlanSamples};
 use crate::findings::known::KnownFindings;
 use crate::gate::blind_spot::BlindSpot;
-use crate::gate::evidence::GateEvidence;
+use crate::gate::log::RANDOM;
 use crate::gate::report::{PlanLine, PlanResult};
-use crate::gate::result::RANDOM;
-use crate::gate::samples::{BuildSample, PlanRole, PlanSamples};
 use crate::gate::session::GateWork;
 use crate::gate::status::{PlanStatus, status};
 
@@ -18,15 +18,14 @@ const ENTIRE_PLAN: &str = "The entire plan";
 
 pub fn collect(
     work: &GateWork,
-    evidence: &GateEvidence,
+    evidence: &BuildEvidence,
     lines: &[PlanLine],
     known: &KnownFindings,
 ) -> Vec<BlindSpot> {
     let mut all = Vec::new();
     for line in lines.iter().filter(|line| line.name != RANDOM) {
         all.extend(
-            work.forms
-                .get(&line.name)
+            work.chosen(&line.name)
                 .into_iter()
                 .flat_map(|form| form.blind_spots.clone()),
         );

@@ -1,21 +1,21 @@
 //! Assesses the evidence for each plan of a gate.
 
 use super::GateScope;
+use crate::compare::evidence::{BuildEvidence, PlanEvidence};
+use crate::compare::samples::{BuildSample, PlanRole};
+use crate::compare::symptom::ComparisonResult;
 use crate::gate::compared::frequencies;
-use crate::gate::comparison::ComparisonResult;
-use crate::gate::evidence::{GateEvidence, PlanEvidence};
+use crate::gate::log::{GateTrial, RANDOM};
 use crate::gate::report::{BuildTally, PlanLine, PlanResult, Problem, ProblemKind};
-use crate::gate::result::{GateResult, RANDOM};
-use crate::gate::samples::{BuildSample, PlanRole};
 use crate::gate::session::GateWork;
 use crate::gate::status::{PlanStatus, status};
 use crate::gate::suite::is_upgrade;
 
 /// Returns a line for each plan, and the problems that concern plans rather than findings. `has_violation` is whether
 /// a finding already blocks the release.
-pub fn assess(
+pub fn lines(
     work: &GateWork,
-    evidence: &GateEvidence,
+    evidence: &BuildEvidence,
     scope: &GateScope,
     has_violation: bool,
 ) -> (Vec<PlanLine>, Vec<Problem>) {
@@ -40,8 +40,9 @@ pub fn assess(
             }
             continue;
         }
-        let is_replacement = |one: &GateResult| one.is_replaced && one.plan == samples.plan;
-        let is_replaced = work.done.iter().any(is_replacement);
+        let is_replacement =
+            |one: &GateTrial| one.is_replaced && one.is_current() && one.plan == samples.plan;
+        let is_replaced = work.log.iter().any(is_replacement);
         let Some((line, problem)) = of_plan(plan, evidence.has_previous(), is_replaced) else {
             continue;
         };

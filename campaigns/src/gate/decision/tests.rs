@@ -4,38 +4,36 @@ mod forms;
 mod harm;
 
 use Verdict::{Inconclusive, Valid, Violated};
+use keyquake_trials::TrialRecord;
 
 use super::*;
 use crate::campaign::file::CampaignFile;
 use crate::campaign::named::Untried;
+use crate::compare::samples::BuildSide;
 use crate::findings::known::KnownFinding;
 use crate::findings::tracked::tests::{signature, trial};
 use crate::gate::ci_output::junit;
 use crate::gate::page::markdown;
-use crate::gate::session::TIME_LIMIT;
+use crate::gate::session::{ChosenPlan, TIME_LIMIT};
 
-pub fn result(name: &str, verdict: Verdict, found: &[&str]) -> GateResult {
+pub fn result(name: &str, verdict: Verdict, found: &[&str]) -> GateTrial {
     let mut trial = trial(name, found);
     trial.verdict = Some(verdict);
-    GateResult {
-        name: name.to_owned(),
-        plan: name.to_owned(),
-        trial,
+    GateTrial {
         speed: Some(Speed {
             operations_per_s: 100.0,
             median_ms: 10.0,
             p99_ms: 100.0,
             recovery_s: 1.0,
         }),
-        form: None,
-        is_replaced: false,
+        ..GateTrial::new(name, name, BuildSide::Candidate, trial)
     }
 }
 
 /// Returns a gate that lists the plans of these results.
-pub fn work(done: &[GateResult]) -> GateWork {
+pub fn work(done: &[GateTrial]) -> GateWork {
     let mut work = GateWork {
-        done: done.to_vec(),
+        log: done.to_vec(),
         ..GateWork::default()
     };
     let listed = done.iter().filter(|one| one.name != RANDOM);
@@ -46,16 +44,68 @@ pub fn work(done: &[GateResult]) -> GateWork {
     work
 }
 
-/// Returns a gate whose suite consists of these plans, and that has a previous release.
-pub fn compared_suite(compared: Vec<PlanSamples>) -> GateWork {
+/// The trials of one form of a plan. Only their records and flags matter.
+#[derive(Clone, Default)]
+struct FormTrials {
+    name: String,
+    plan: String,
+    candidate: Vec<GateTrial>,
+    previous: Vec<GateTrial>,
+    is_repeatable: bool,
+}
+
+fn entry(trial: TrialRecord) -> GateTrial {
+    GateTrial::new("", "", BuildSide::Candidate, trial)
+}
+
+fn clean() -> GateTrial {
+    result("1", Valid, &[])
+}
+
+/// Returns a gate with a previous release, whose suite consists of these plans. The last form of a plan is chosen.
+fn compared_suite(forms: Vec<FormTrials>) -> GateWork {
     let mut work = GateWork::default();
-    work.outline.plans = compared
+    for FormTrials {
+        name,
+        plan,
+        candidate,
+        previous,
+        is_repeatable,
+    } in forms
+    {
+        for (side, trials) in [
+            (BuildSide::Candidate, candidate),
+            (BuildSide::Previous, previous),
+        ] {
+            let place = |one| GateTrial {
+                name: name.clone(),
+                plan: plan.clone(),
+                side,
+                ..one
+            };
+            work.log.extend(trials.into_iter().map(place));
+        }
+        work.plans.retain(|one| one.name != name);
+        work.plans.push(ChosenPlan {
+            name,
+            plan,
+            is_repeatable,
+            ..ChosenPlan::default()
+        });
+    }
+    with_outline(work)
+}
+
+/// Makes the plans of a gate its suite, and gives it a previous release.
+pub fn with_outline(mut work: GateWork) -> GateWork {
+    work.outline.suite = work.plans.iter().map(|one| one.name.clone()).collect();
+    work.outline.plans = work
+        .plans
         .iter()
-        .map(|one| (one.name.clone(), one.name.clone()))
+        .map(|one| (one.name.clone(), one.plan.clone()))
         .collect();
-    work.outline.suite = compared.iter().map(|one| one.name.clone()).collect();
     work.outline.previous = vec!["old".to_owned()];
-    GateWork { compared, ..work }
+    work
 }
 
 pub fn scope(work: &GateWork) -> GateScope {
@@ -105,7 +155,7 @@ fn problems(work: &GateWork) -> (Verdict, Vec<ProblemKind>) {
 fn passes_only_without_problems() {
     let [a, b] = ["a", "b"].map(|name| result(name, Valid, &[]));
     let baseline = decided(&work(&[a.clone(), b.clone()])).baseline();
-    let with = |second: Option<GateResult>| {
+    let with = |second: Option<GateTrial>| {
         let mut work = work(&Vec::from_iter([a.clone()].into_iter().chain(second)));
         work.outline.baseline = baseline.clone();
         problems(&work)
@@ -142,7 +192,7 @@ fn new_finding_blocks_despite_an_accepted_one() {
 
 #[test]
 fn a_plan_that_may_be_inconclusive_must_run_and_is_no_evidence() {
-    let verdict = |done: &[GateResult]| {
+    let verdict = |done: &[GateTrial]| {
         let mut work = work(done);
         work.outline.inconclusive = vec!["a".into()];
         decided(&work).verdict
@@ -161,14 +211,14 @@ fn an_accepted_finding_hides_no_incomplete_trial_or_inconclusive_check() {
     assert_eq!(accepting(&work, "halt").verdict, Valid);
     assert!(accepting(&work, "halt").warnings[0].contains(&signature("halt").id()));
     let mut unchecked = work.clone();
-    unchecked.done[1]
+    unchecked.log[1]
         .trial
         .unchecked
         .insert("CONV".to_owned(), "unreadable".to_owned());
     assert_eq!(accepting(&unchecked, "halt").verdict, Inconclusive);
-    work.done[1].trial.is_incomplete = true;
+    work.log[1].trial.is_incomplete = true;
     assert_eq!(accepting(&work, "halt").verdict, Inconclusive);
-    work.done[1].is_replaced = true;
+    work.log[1].is_replaced = true;
     assert_eq!(accepting(&work, "halt").verdict, Valid);
 }
 
@@ -194,38 +244,41 @@ fn uncovered_value_makes_the_gate_inconclusive() {
     assert_eq!(decided(&work).verdict, Valid);
 }
 
-fn stopped(found: &[&str]) -> BuildSample {
-    let mut trial = trial("1", found);
-    trial.is_incomplete = true;
-    BuildSample::of(&trial)
+fn stopped(found: &[&str]) -> GateTrial {
+    let mut one = result(
+        "1",
+        if found.is_empty() {
+            Inconclusive
+        } else {
+            Violated
+        },
+        found,
+    );
+    one.trial.is_incomplete = true;
+    one
 }
 
-/// Returns a suite of three plans. `count` of them always have the given results, and the others are valid.
-fn suite_with(count: usize, candidate: &BuildSample, previous: &BuildSample) -> GateWork {
+/// Returns three plans. `count` of them always have the given results, and the others are valid.
+fn plans_with(count: usize, candidate: &GateTrial, previous: &GateTrial) -> Vec<FormTrials> {
     let plans = (0..3).map(|at| {
-        let samples = |sample: &BuildSample| {
-            vec![
-                if at < count {
-                    sample.clone()
-                } else {
-                    BuildSample::default()
-                };
-                8
-            ]
-        };
-        PlanSamples {
+        let trials = |one: &GateTrial| vec![if at < count { one.clone() } else { clean() }; 8];
+        FormTrials {
             name: at.to_string(),
-            candidate: samples(candidate),
-            previous: samples(previous),
-            ..PlanSamples::default()
+            candidate: trials(candidate),
+            previous: trials(previous),
+            ..FormTrials::default()
         }
     });
-    compared_suite(plans.collect())
+    plans.collect()
+}
+
+fn suite_with(count: usize, candidate: &GateTrial, previous: &GateTrial) -> GateWork {
+    compared_suite(plans_with(count, candidate, previous))
 }
 
 #[test]
 fn a_plan_that_only_the_previous_release_completes_is_a_regression() {
-    let work = suite_with(1, &stopped(&[]), &BuildSample::default());
+    let work = suite_with(1, &stopped(&[]), &clean());
     assert_eq!(problems(&work), (Violated, vec![ProblemKind::Regression]));
 }
 
@@ -261,7 +314,7 @@ fn only_a_common_bug_that_can_stop_a_plan_excuses_it() {
 #[test]
 fn a_built_in_plan_that_did_not_run_is_inconclusive() {
     let mut work = suite_with(0, &stopped(&[]), &stopped(&[]));
-    work.compared.pop();
+    work.log.retain(|one| one.name != "2");
     assert_eq!(decided(&work).verdict, Inconclusive);
     work.missing.push(("2".to_owned(), TIME_LIMIT.to_owned()));
     work.unfinished.push("2".to_owned());
@@ -276,15 +329,12 @@ fn a_built_in_plan_that_did_not_run_is_inconclusive() {
 #[test]
 fn an_old_outage_in_a_concurrent_trial_does_not_block() {
     let mut outage = result("0", Violated, &["unavailable"]);
-    outage.plan.clear();
     outage.trial.note.parallel = 4;
     assert_eq!(
         decided(&work(std::slice::from_ref(&outage))).verdict,
         Violated
     );
-    let sample = BuildSample::of(&outage.trial);
-    let mut work = suite_with(1, &sample, &sample);
-    work.done.push(outage);
+    let work = suite_with(1, &outage, &outage);
     assert_eq!(problems(&work), (Valid, vec![]));
 }
 
@@ -296,7 +346,7 @@ fn an_unknown_format_is_one_inconclusive_problem() {
         .unchecked
         .insert("CONV".to_owned(), message.to_owned());
     trial.unknown_format = Some(message.to_owned());
-    let work = suite_with(2, &BuildSample::of(&trial), &BuildSample::default());
+    let work = suite_with(2, &entry(trial), &clean());
     assert_eq!(
         problems(&work),
         (Inconclusive, vec![ProblemKind::Inconclusive])
@@ -311,9 +361,9 @@ fn an_unknown_format_is_one_inconclusive_problem() {
 #[test]
 fn the_headline_and_junit_count_untested_plans_and_rare_findings() {
     let halt = stopped(&["exit"]);
-    let mut work = suite_with(1, &halt, &halt);
-    work.compared[1].candidate[0] = BuildSample::of(&trial("1", &["stale-read"]));
-    let report = decided(&work);
+    let mut plans = plans_with(1, &halt, &halt);
+    plans[1].candidate[0] = entry(trial("1", &["stale-read"]));
+    let report = decided(&compared_suite(plans));
     let page = markdown(&report);
     assert!(
         page.starts_with(
@@ -328,7 +378,7 @@ fn the_headline_and_junit_count_untested_plans_and_rare_findings() {
 #[test]
 fn one_upgrade_must_be_tested() {
     let halt = stopped(&["exit"]);
-    let mut plans = suite_with(1, &halt, &halt).compared;
+    let mut plans = plans_with(1, &halt, &halt);
     plans[0].name = "upgrade".to_owned();
     assert_eq!(
         decided(&compared_suite(plans.clone())).verdict,
@@ -346,9 +396,9 @@ fn the_report_names_overload_reasons_and_an_unused_baseline() {
         .baseline
         .machines
         .insert("a".to_owned(), "one".to_owned());
-    work.done[0].trial.machine = Some("another".to_owned());
-    work.done[1].trial.was_starved = true;
-    work.done[1].trial.inconclusive_reason = Some("too few operations".to_owned());
+    work.log[0].trial.machine = Some("another".to_owned());
+    work.log[1].trial.was_starved = true;
+    work.log[1].trial.inconclusive_reason = Some("too few operations".to_owned());
     let page = markdown(&decided(&work));
     for part in [
         "overloaded in 1 of 2 trials",

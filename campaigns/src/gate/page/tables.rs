@@ -5,8 +5,8 @@ use keyquake_invariants::label_leading;
 use keyquake_judge::Verdict;
 
 use crate::campaign::section::{LinkedText, Section};
+use crate::compare::symptom::{ComparisonResult, Occurrences};
 use crate::gate::compared::ComparedFinding;
-use crate::gate::comparison::{ComparisonResult, Occurrences};
 use crate::gate::report::{
     AcceptedFinding, BuildTally, GateReport, PlanLine, PlanResult, Problem, ProblemKind,
 };

@@ -1,129 +1,85 @@
-//! Keeps one entry in the queue for each form of a plan that has been tried, and marks all but the chosen one as superseded.
+//! Chooses the form of each built-in plan from the log.
 
-use keyquake_judge::Verdict;
 use keyquake_trials::clock;
 use keyquake_trials::progress::print_timestamped;
 
 use super::GateQueue;
+use crate::campaign::nightly::TRIAL_OVERHEAD;
+use crate::compare::samples::BuildSide;
 use crate::gate::blind_spot::BlindSpot;
-use crate::gate::plans::GatePlan;
-use crate::gate::samples::{BuildSample, BuildSide, PlanRole};
-use crate::gate::session::ChosenForm;
+use crate::gate::log::{GateTrial, form_digest};
 use crate::gate::strength::{FormChoice, choose};
-use crate::gate::suite::{PlanForm, PlanForms};
+use crate::gate::suite::PlanForms;
 
 impl GateQueue<'_> {
-    /// Adds the forms under which the candidate was not valid. Those trials count even if the choice has changed since.
-    pub(super) fn restore_forms(&mut self, strongest: usize) -> anyhow::Result<()> {
-        let mut results = self.cached_forms(strongest, BuildSide::Candidate);
-        let shared = self.earlier.iter().flat_map(|work| &work.done);
-        results.extend(
-            shared
-                .filter(|one| one.name == self.plans[strongest].plan.name)
-                .cloned(),
-        );
-        results.retain(|one| one.trial.verdict != Some(Verdict::Valid));
-        for form in results.into_iter().filter_map(|one| one.form) {
-            if self.entry_of(strongest, &form).is_none() {
-                self.add_form(strongest, form)?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Chooses the form of a built-in plan from the trials so far.
     pub(super) fn choose_form(&mut self, position: usize) -> anyhow::Result<()> {
-        let strongest = self.plans[position].strongest;
-        let Some(forms) = self.plans[strongest].plan.forms.clone() else {
+        let Some(forms) = self.plans[position].plan.forms.clone() else {
             return Ok(());
         };
-        let (choice, chosen) = loop {
-            let trials = Vec::from_iter(
-                self.entries(strongest)
-                    .into_iter()
-                    .map(|at| (self.plans[at].form.clone(), self.old_findings(at))),
-            );
-            let choice = choose(&forms, |form| {
-                let found = trials.iter().find(|(other, _)| other == form);
-                found.map(|(_, trials)| trials.clone()).unwrap_or_default()
-            })?;
-            match self.entry_of(strongest, &choice.form) {
-                Some(chosen) => break (choice, chosen),
-                // The cache may have trials of this form.
-                None => self.add_form(strongest, choice.form)?,
-            }
+        let (name, has_previous) = (
+            self.plans[position].plan.name.clone(),
+            self.work.outline.has_previous(),
+        );
+        let (today, known) = (clock::local().date(), self.known.read());
+        // The old bugs are those of the previous release, or else the accepted findings of the candidate.
+        let side = if has_previous {
+            BuildSide::Previous
+        } else {
+            BuildSide::Candidate
         };
-        let name = self.plans[strongest].plan.name.clone();
-        for at in self.entries(strongest) {
-            let role = if at == chosen {
-                self.work.outline.role(&name)
-            } else {
-                PlanRole::Superseded
-            };
-            self.evidence.set_role(at, role);
-        }
-        if !forms.steps().is_empty() && (self.evidence.has_previous() || !choice.form.is_empty()) {
-            self.schedule.slots[chosen].trials_for_choice = choice.trials;
-        }
-        let form = ChosenForm {
-            plan: self.samples(chosen).plan.clone(),
-            situations: self.samples(chosen).situations.clone(),
-            blind_spots: self.blind_spots(&name, &forms, choice),
+        let with_old_findings = |one: &GateTrial| {
+            let mut sample = one.sample();
+            sample.occurrences.retain(|found| {
+                has_previous || known.accepts(found, &one.trial.occurrences, today)
+            });
+            sample
         };
-        // A cached choice is not news.
-        if let Some(before) = self.work.forms.get(&name) {
-            for one in form
-                .blind_spots
+        let choice = choose(&forms, |form| {
+            let own = self
+                .work
+                .log
                 .iter()
-                .filter(|one| !before.blind_spots.contains(one))
-            {
-                print_timestamped(format_args!(
-                    "weakening {name} because of {}; omitted: {}",
-                    one.finding.as_deref().unwrap_or_default(),
-                    one.subject()
-                ));
-            }
+                .filter(|one| one.name == name && one.side == side);
+            let in_form = own.filter(|one| one.form.as_ref().is_none_or(|other| other == form));
+            in_form.map(with_old_findings).collect()
+        })?;
+        let (queued, slot) = (
+            &mut self.plans[position],
+            &mut self.schedule.slots[position],
+        );
+        let plan = queued.plan.in_form(&choice.form)?;
+        if queued.form != choice.form {
+            (queued.form, queued.first, slot.must_repeat) = (choice.form.clone(), None, false);
         }
-        self.work.forms.insert(name, form);
+        let needs_trials = !forms.steps().is_empty() && (has_previous || !choice.form.is_empty());
+        slot.trials_for_choice = if needs_trials { choice.trials } else { 0 };
+        slot.time = plan.time + TRIAL_OVERHEAD;
+        let builds_differ = self.identities.candidate.parts != self.identities.previous.parts;
+        let chosen = &mut self.work.plans[position];
+        chosen.plan = form_digest(&plan, &choice.form)?;
+        chosen.situations = Vec::from_iter(forms.situations(&choice.form, &plan, builds_differ));
+        self.work.plans[position].blind_spots = self.blind_spots(&name, &forms, choice);
         Ok(())
     }
 
-    fn entries(&self, strongest: usize) -> Vec<usize> {
-        (strongest..self.plans.len())
-            .filter(|at| self.plans[*at].strongest == strongest)
-            .collect()
-    }
-
-    fn entry_of(&self, strongest: usize, form: &PlanForm) -> Option<usize> {
-        self.entries(strongest)
-            .into_iter()
-            .find(|at| self.plans[*at].form == *form)
-    }
-
-    fn add_form(&mut self, strongest: usize, form: PlanForm) -> anyhow::Result<()> {
-        let plan = GatePlan::in_form(&self.plans[strongest].plan, &form)?;
-        self.add_entry(plan, strongest, form)
-    }
-
-    /// Returns the trials of the previous release, or else those of the candidate with only their accepted findings.
-    fn old_findings(&mut self, position: usize) -> Vec<BuildSample> {
-        let samples = &self.evidence.plans()[position].samples;
-        if self.evidence.has_previous() {
-            return samples.previous.clone();
+    pub(super) fn announce_blind_spots(&self, position: usize, before: &[BlindSpot]) {
+        let chosen = &self.work.plans[position];
+        for one in chosen
+            .blind_spots
+            .iter()
+            .filter(|one| !before.contains(one))
+        {
+            print_timestamped(format_args!(
+                "weakening {} because of {}; omitted: {}",
+                chosen.name,
+                one.finding.as_deref().unwrap_or_default(),
+                one.subject()
+            ));
         }
-        let (today, known) = (clock::local().date(), self.known.read());
-        let accepted = |sample: &BuildSample| {
-            let mut accepted = sample.clone();
-            accepted
-                .occurrences
-                .retain(|one| known.accepts(one, &sample.occurrences, today));
-            accepted
-        };
-        samples.candidate.iter().map(accepted).collect()
     }
 
     fn blind_spots(&self, name: &str, forms: &PlanForms, choice: FormChoice) -> Vec<BlindSpot> {
-        let owner = if self.evidence.has_previous() {
+        let owner = if self.work.outline.has_previous() {
             "the previous release has"
         } else {
             "you accepted"

@@ -1,44 +1,31 @@
 //! Tests that blind spots never excuse what only the candidate does.
 
 use super::*;
-use crate::gate::session::ChosenForm;
 
-fn plan(name: &str, digest: &str, candidate: &BuildSample, previous: &BuildSample) -> PlanSamples {
-    PlanSamples {
+fn plan(name: &str, digest: &str, candidate: &GateTrial, previous: &GateTrial) -> FormTrials {
+    FormTrials {
         name: name.to_owned(),
         plan: digest.to_owned(),
         candidate: vec![candidate.clone(); 12],
         previous: vec![previous.clone(); 12],
-        ..PlanSamples::default()
+        ..FormTrials::default()
     }
 }
 
-/// Returns a gate with three clean plans and `extra`, whose chosen form is `chosen`.
-fn gate(extra: Vec<PlanSamples>, situations: &[&str]) -> GateWork {
-    let clean = BuildSample::default();
-    let mut work = compared_suite(
-        ["a", "b", "c", "extra"]
-            .map(|name| plan(name, name, &clean, &clean))
-            .to_vec(),
-    );
-    work.compared.splice(3.., extra);
-    let form = ChosenForm {
-        plan: "chosen".to_owned(),
-        situations: situations.iter().map(|id| (*id).to_owned()).collect(),
-        blind_spots: Vec::new(),
-    };
-    work.forms.insert("extra".to_owned(), form);
+/// Returns a gate with three clean plans and `extra`, whose last form is chosen.
+fn gate(extra: Vec<FormTrials>, situations: &[&str]) -> GateWork {
+    let others = ["a", "b", "c"].map(|name| plan(name, name, &clean(), &clean()));
+    let mut work = compared_suite([others.to_vec(), extra].concat());
+    work.plans[3].situations = situations.iter().map(|id| (*id).to_owned()).collect();
     work
 }
 
 #[test]
 fn a_situation_that_only_the_candidate_misses_blocks() {
-    let (id, missed) = ("restart-after-compaction", BuildSample::default());
-    let reached = BuildSample {
-        situations: [(id.to_owned(), 1.into())].into(),
-        ..missed.clone()
-    };
-    let failed = BuildSample::of(&result("extra", Inconclusive, &[]).trial);
+    let (id, missed) = ("restart-after-compaction", clean());
+    let mut reached = clean();
+    reached.trial.situations.insert(id.to_owned(), 1.into());
+    let failed = result("extra", Inconclusive, &[]);
     for (previous, verdict) in [
         (&missed, Valid),
         (&reached, Inconclusive),
@@ -54,12 +41,9 @@ fn a_situation_that_only_the_candidate_misses_blocks() {
 
 #[test]
 fn a_superseded_form_that_only_the_candidate_fails_to_complete_blocks() {
-    let (mut stopped, clean) = (
-        result("extra", Inconclusive, &[]).trial,
-        BuildSample::default(),
-    );
+    let (mut stopped, clean) = (result("extra", Inconclusive, &[]).trial, clean());
     stopped.is_incomplete = true;
-    let stopped = BuildSample::of(&stopped);
+    let stopped = entry(stopped);
     for (previous, verdict) in [(&stopped, Valid), (&clean, Violated)] {
         let forms = vec![
             plan("extra", "stronger", &stopped, previous),

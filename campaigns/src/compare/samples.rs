@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::ops::Not;
 
 use keyquake_findings::{FindingOccurrence, ViolationGroup};
 use keyquake_invariants::{Invariant, label};
@@ -13,7 +12,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::findings::waiver::Waiver;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum BuildSide {
     Candidate,
     Previous,
@@ -41,43 +41,35 @@ pub fn has_harm(finding: &FindingOccurrence) -> bool {
 }
 
 /// The result of one trial.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default)]
 pub struct BuildSample {
     pub run: String,
     /// Whether other trials ran concurrently, which may explain timing-related findings.
     pub was_concurrent: bool,
-    #[serde(rename = "sightings")]
     pub occurrences: Vec<FindingOccurrence>,
     /// Why the trial would not be valid even without its findings.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gap: Option<EvidenceGap>,
     /// See [`TrialRecord::disruptions`].
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub disruptions: BTreeMap<String, u32>,
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub situations: BTreeMap<String, SituationCount>,
     /// Whether the trial belongs to an earlier gate. It then counts in comparisons, but the plan must run again.
-    #[serde(default, skip_serializing_if = "Not::not")]
     pub is_earlier: bool,
     /// Whether an earlier process ran the trial. It then does not use up one of this process's attempts.
-    #[serde(skip)]
     pub is_restored: bool,
 }
 
 /// What a trial left unchecked.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub struct EvidenceGap {
     pub kind: EvidenceGapKind,
     /// The IDs of the inconclusive invariants.
     pub invariants: Vec<String>,
     pub reason: String,
     /// Whether the plan ran to its end, and `reason` is [`TrialRecord::unknown_format`].
-    #[serde(default, skip_serializing_if = "Not::not")]
     pub is_unknown_format: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EvidenceGapKind {
     /// The trial has no verdict, for example because the cluster did not start.
     NoVerdict,
@@ -190,25 +182,19 @@ impl PlanRole {
 }
 
 /// The trial results of one plan on both builds, oldest first.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default)]
 pub struct PlanSamples {
     /// The plan's name in the gate.
     pub name: String,
     /// The plan's digest.
     pub plan: String,
-    #[serde(skip)]
     pub role: PlanRole,
     pub candidate: Vec<BuildSample>,
     pub previous: Vec<BuildSample>,
-    /// Whether both builds consist of the same files. Only the report uses this.
-    pub is_same_build: bool,
     /// Whether the plan's outcome depends on no race, so that one trial of a build is representative.
-    #[serde(default, skip_serializing_if = "Not::not")]
     pub is_repeatable: bool,
-    #[serde(skip)]
     pub waivers: Vec<Waiver>,
     /// The IDs of the situations that the plan must reach.
-    #[serde(skip)]
     pub situations: Vec<String>,
 }
 
@@ -217,6 +203,13 @@ impl PlanSamples {
         match side {
             BuildSide::Candidate => &self.candidate,
             BuildSide::Previous => &self.previous,
+        }
+    }
+
+    pub fn push(&mut self, side: BuildSide, sample: BuildSample) {
+        match side {
+            BuildSide::Candidate => self.candidate.push(sample),
+            BuildSide::Previous => self.previous.push(sample),
         }
     }
 

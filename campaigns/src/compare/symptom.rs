@@ -1,4 +1,4 @@
-//! Counts how often each build showed a symptom under one plan. [`super::evidence`] decides the result.
+//! Counts how often each build showed a symptom under one plan. [`super::rules`] decides the result.
 
 use keyquake_findings::{FindingOccurrence, ViolationGroup};
 use serde::Serialize;
@@ -10,7 +10,8 @@ use crate::findings::waiver::Waiver;
 
 /// A comparison is abandoned after this many consecutive trials of one build that could not have shown the symptom.
 const BLIND_TRIALS: usize = 4;
-/// A violation has become more widespread if its median extent has grown by this factor.
+/// A violation has become more widespread if its median extent has grown by this factor. The extent is the number of
+/// affected keys, writes or disk locations, or the duration of an outage.
 const WIDER_FACTOR: u64 = 3;
 
 /// How a symptom of the candidate compares with the previous release. The variants are ordered from best to worst.
@@ -24,6 +25,17 @@ pub enum ComparisonResult {
     Waived,
     Undecided,
     Regression,
+}
+
+/// The trial that advances a comparison.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NextStep {
+    /// A trial of the build that has had fewer.
+    Pair,
+    /// Like `Pair`, but the candidate must run alone.
+    Isolation,
+    /// Only the previous release can settle the comparison.
+    Previous,
 }
 
 /// The occurrences of a symptom in one build under one plan.
@@ -76,12 +88,8 @@ pub struct SymptomComparison {
     /// The reason why the comparison was abandoned.
     pub failure: Option<String>,
     pub result: ComparisonResult,
-    /// Whether more trials could still reveal a regression.
-    pub is_open: bool,
-    /// Whether the candidate's next trial must run in isolation.
-    pub needs_isolation: bool,
-    /// Whether only trials of the previous release can settle the comparison.
-    pub awaits_previous: bool,
+    /// `None` if no further trial could reveal a regression.
+    pub next: Option<NextStep>,
 }
 
 /// Returns a comparison for each symptom that the candidate has shown under a plan. All of them are undecided.
@@ -207,9 +215,7 @@ fn compare(
         may_be_load: false,
         failure,
         result: ComparisonResult::Undecided,
-        is_open: true,
-        needs_isolation: false,
-        awaits_previous: false,
+        next: Some(NextStep::Pair),
     })
 }
 
@@ -217,6 +223,16 @@ impl SymptomComparison {
     /// Returns whether this is harm that the previous release has not shown under the same plan. Only a waiver lets it pass.
     pub fn is_new_harm(&self) -> bool {
         self.is_harmful && self.previous.shown == 0
+    }
+
+    /// Returns the build that the next pair lacks, given the running trials of each. The builds alternate, so that both
+    /// see the same host load.
+    pub fn unpaired_side(&self, [candidate, previous]: [usize; 2]) -> BuildSide {
+        if self.previous.trials + previous <= self.repeats + candidate {
+            BuildSide::Previous
+        } else {
+            BuildSide::Candidate
+        }
     }
 
     /// Returns the number of trials that both builds have run since the symptom appeared.

@@ -2,8 +2,9 @@
 
 use keyquake_findings::Circumstance;
 
-use super::ComparisonResult::{PreExisting, Rare, Regression, Undecided};
 use super::*;
+use crate::compare::evidence::BuildEvidence;
+use crate::compare::samples::BuildSample;
 use crate::findings::tracked::tests::trial;
 
 fn plan_with(anomaly: &str, candidate: &[u64], previous: &[u64]) -> PlanSamples {
@@ -26,12 +27,9 @@ fn plan(candidate: &[u64], previous: &[u64]) -> PlanSamples {
 
 /// Returns the result of the first comparison, and whether it is open.
 fn result<const N: usize>(plans: [PlanSamples; N]) -> (ComparisonResult, bool) {
-    let mut evidence = GateEvidence::new(true, 20);
-    for plan in plans {
-        evidence.add_plan(plan);
-    }
+    let evidence = BuildEvidence::new(plans.into(), true, 20);
     let first = evidence.comparisons().next().unwrap();
-    (first.result, first.is_open)
+    (first.result, first.next.is_some())
 }
 
 #[test]
