@@ -9,6 +9,9 @@
 # These jobs run in merge request pipelines. If your other jobs do not, add `workflow: rules` for merge requests, or the
 # pipeline of a merge request will contain only the gate.
 #
+# The cache remembers what blocked a commit. Configure a distributed cache, or send the `keyquake` job to a single runner.
+# Protected refs have their own caches, so protect the release tags if the default branch is protected.
+#
 # Set these project variables, and leave them unprotected so that merge requests can read them:
 #   KEYQUAKE       the URL of keyquake's Git repository
 #   KEYQUAKE_REV   one of its commit hashes
@@ -59,6 +62,8 @@ keyquake:
         - .keyquake/bin
     # A rerun continues from the earlier trials. If it started over, retrying could pass an intermittent regression.
     - key: keyquake-gate-$KEYQUAKE_REV-$CI_COMMIT_REF_SLUG
+      fallback_keys:
+        - keyquake-gate-$KEYQUAKE_REV-$CI_DEFAULT_BRANCH
       when: always
       paths:
         - results/runs/.gate-cache
