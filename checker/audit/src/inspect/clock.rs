@@ -20,7 +20,7 @@ const BATCH: u8 = 0x01;
 const ONE_PHASE: i32 = 0;
 const COMMIT: i32 = 2;
 /// The key prefix of a mutation that writes nothing and only carries a transaction's timestamps.
-const TRANSACTION: &[u8] = b"!txn|meta|";
+pub(super) const TRANSACTION: &[u8] = b"!txn|meta|";
 const METADATA_VERSION_MAX: u8 = 5;
 
 /// The key prefix of uncommitted transaction rows. The committed rows have a different timestamp.

@@ -3,7 +3,7 @@
 use keyquake_invariants::Anomaly;
 use keyquake_record::Place;
 
-use super::clock::WrittenAt;
+use super::clock::{TRANSACTION, WrittenAt};
 use super::diagnose::{Binding, Diagnosis, RowBinding};
 use super::{Content, Item, Node, Reader, Source};
 use crate::disk::{Row, STAMP_BYTES, Stamps, Table};
@@ -117,7 +117,8 @@ impl Reader<'_> {
             }
             CLEAR => {
                 self.see_undecrypted(node, item, body);
-                let is_late = self.is_late(node, written_at);
+                let is_late = !may_precede_cutover(node.is_default_group(), &row.key)
+                    && self.is_late(node, written_at);
                 let counts = self.tally.counts(node, item.place);
                 if is_late {
                     counts.forbidden_plaintext += 1
@@ -168,6 +169,12 @@ impl Reader<'_> {
     }
 }
 
+/// Returns whether a row may be older than a cutover that preceded the workloads. Every Raft group writes control rows
+/// when it starts, and only the default group's log places them relative to the cutover.
+fn may_precede_cutover(is_default_group: bool, key: &[u8]) -> bool {
+    !is_default_group && key.starts_with(TRANSACTION)
+}
+
 /// Returns whether a row marked as plaintext would decrypt if its header marked it as an envelope.
 fn opens_if_marked(node: &Node<'_>, row: &Row) -> bool {
     let (header, body) = row.value.split_at(VALUE_HEADER_BYTES);
@@ -188,4 +195,17 @@ pub(crate) fn shown(key: &[u8]) -> String {
 
 pub(crate) fn shown_user(key: &[u8]) -> String {
     format!("{:?}", String::from_utf8_lossy(key))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_control_rows_of_other_groups_may_precede_the_cutover() {
+        let control = b"!txn|meta|migration_configuration_index";
+        assert!(may_precede_cutover(false, control));
+        assert!(!may_precede_cutover(true, control));
+        assert!(!may_precede_cutover(false, b"!txn|int|kq-1-a"));
+    }
 }
