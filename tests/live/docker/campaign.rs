@@ -3,14 +3,17 @@
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use keyquake_test_support::{INCONCLUSIVE, Scene, run_dirs};
+use keyquake_test_support::{CommandOutput, INCONCLUSIVE, Scene, run_dirs};
 
 #[test]
 fn the_default_campaign_runs_without_a_file() {
     let scene = Scene::new();
     let run = |more: &str| {
         let line = format!("campaign --system reference --runtime docker {more}");
-        scene.run(&Vec::from_iter(line.split(' ')))
+        let mut command = scene.keyquake(&Vec::from_iter(line.split(' ')));
+        // The tests' moto may run on a Python in root's home directory, which this user cannot execute.
+        command.env("PATH", "/usr/bin:/bin");
+        CommandOutput::capture(command)
     };
     let example = run("--example").stdout;
     for listed in [
