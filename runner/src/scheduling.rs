@@ -280,6 +280,9 @@ fn extend(periods: &mut Vec<StarvedTime>, window: StarvedTime, since_ns: u64) ->
 mod tests {
     use super::*;
 
+    /// A listing of `/proc/PID/task` can skip a thread while the thread of another test exits.
+    const LISTINGS: usize = 20;
+
     #[test]
     fn measures_only_the_io_threads_that_the_plan_uses() {
         let is_measured = |name: &str, fault: &str| {
@@ -292,7 +295,7 @@ mod tests {
             let thread = std::thread::Builder::new().name(name.to_owned());
             let check = move || {
                 let own = Path::new("/proc").join(fs::read_link("/proc/thread-self").unwrap());
-                own_delays(&prefixes).contains_key(&own)
+                (0..LISTINGS).any(|_| own_delays(&prefixes).contains_key(&own))
             };
             thread.spawn(check).unwrap().join().unwrap()
         };
@@ -314,7 +317,8 @@ mod tests {
         let tasks = [barrier.clone(), barrier].map(|barrier| {
             runtime.spawn(async move {
                 barrier.wait();
-                client_delays().len()
+                let counts = (0..LISTINGS).map(|_| client_delays().len());
+                counts.max().unwrap()
             })
         });
         assert_eq!(tasks.map(|task| runtime.block_on(task).unwrap()), [2, 2]);
