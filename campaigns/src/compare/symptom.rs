@@ -225,8 +225,8 @@ impl SymptomComparison {
         self.is_harmful && self.previous.shown == 0
     }
 
-    /// Returns the build that the next pair lacks, given the running trials of each. The builds alternate, so that both
-    /// see the same host load.
+    /// Returns the build that is missing from the next pair, given the running trials of each. The builds alternate, so
+    /// that both see the same host load.
     pub fn unpaired_side(&self, [candidate, previous]: [usize; 2]) -> BuildSide {
         if self.previous.trials + previous <= self.repeats + candidate {
             BuildSide::Previous

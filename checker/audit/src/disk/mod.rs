@@ -188,7 +188,7 @@ pub(crate) struct DiskContents {
     pub(crate) stamps: Stamps,
     /// The key prefixes of rows that each process writes locally, and that therefore differ between nodes.
     pub(crate) unlogged: &'static [&'static [u8]],
-    /// The live database, if its manifest says that its [keys](row_keys) are not encoded.
+    /// The live database, if its manifest specifies that its [keys](row_keys) are not encoded.
     pub(crate) in_first_key_format: Option<PathBuf>,
     pub(crate) damage: Vec<Damage>,
     /// Intact tables that do not match the engine's manifest, each with a description of the mismatch.
