@@ -17,6 +17,7 @@ use tokio::sync::{SetOnce, watch};
 use super::awaited_finding::wait_for_finding;
 use super::backoff::watch_backoff;
 use super::catch_up::wait_for_catch_up;
+use super::closing_restart::run_schedule;
 use super::disk_steps::write_disk_steps;
 use super::environment::Environment;
 use super::error::RunError;
@@ -33,7 +34,7 @@ use super::scheduling::DelayWatch;
 use crate::observer::RunState;
 
 /// How long the clients continue after the last fault or step, so that it is followed by reads and writes.
-const TAIL: Duration = Duration::from_secs(2);
+pub(super) const TAIL: Duration = Duration::from_secs(2);
 /// The timeout for reading back all keys at the end of the run.
 const FINAL_READS_TIMEOUT: Duration = Duration::from_secs(15);
 /// The additional time for the final reads with several Raft groups. The locks of a crashed transaction coordinator
@@ -165,12 +166,8 @@ async fn phases(
     running.recorder.phase(Phase::Main)?;
     let probe = Probe::default();
     // A run that only looks for one finding does not have to be conclusive.
-    let overtime = overtime(
-        &running,
-        &probe,
-        &delays,
-        environment.stop.finding.is_none(),
-    );
+    let needs_operations = environment.stop.finding.is_none();
+    let overtime = || overtime(&running, &probe, &delays, needs_operations);
     let started = Instant::now();
     let (found, result, probes, backoff) = tokio::join!(
         stop_at_finding(environment, &running, stop),
@@ -274,10 +271,10 @@ async fn stop_at_finding(
 
 /// Runs the workloads and the nemesis concurrently, until the plan's time, its schedule and then `overtime` are over, or
 /// until the run ends early. In both cases, `stop` becomes true.
-async fn main_phase(
+async fn main_phase<F: Future<Output = ()>>(
     running: &Arc<RunningCluster>,
     setup: &Setup,
-    overtime: impl Future<Output = ()>,
+    overtime: impl Fn() -> F,
     stop: &watch::Sender<bool>,
     stopped: watch::Receiver<bool>,
 ) -> anyhow::Result<(RunSummary, EarlyEnd)> {
@@ -294,23 +291,18 @@ async fn main_phase(
         }
         summary
     };
-    let (end_faults, faults_done) = watch::channel(false);
+    let end_faults = watch::Sender::new(false);
     let early = EarlyEnd::default();
     let nemesis = async {
-        let started = Instant::now();
-        let report = running.run_nemesis(faults_done).await;
+        let (report, tail) = run_schedule(running, &overtime, &end_faults).await;
         if let Some(cause) = report.abandonment() {
             let _ = early.failed_heals.set(cause);
         }
-        let time_left = running.plan.time.saturating_sub(started.elapsed());
-        let tail = if running.plan.faults.is_empty() {
-            time_left
-        } else {
-            time_left.max(TAIL)
-        };
         let rest = async {
-            running.progress.wait_for_end(&running.plan, tail).await;
-            overtime.await;
+            if let Some(tail) = tail {
+                running.progress.wait_for_end(&running.plan, tail).await;
+                overtime().await;
+            }
         };
         let mut stopped = stopped.clone();
         tokio::select! {

@@ -6,6 +6,7 @@
 mod awaited_finding;
 mod backoff;
 mod catch_up;
+mod closing_restart;
 mod disk_steps;
 mod disks;
 mod docker;
@@ -49,6 +50,7 @@ use anyhow::{Context, anyhow};
 use keyquake_cluster::{HealReport, HealedRun, NetworkKind, enter_own_hub};
 use keyquake_docker::{ContainerUndoer, Engine};
 
+pub use self::closing_restart::closing_restart;
 use self::docker::Docker;
 use self::environment::Environment;
 pub(crate) use self::environment::RecordedRun;

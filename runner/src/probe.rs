@@ -122,6 +122,7 @@ async fn probe_node(
         tokio::select! {
             _ = stop.wait_for(|stop| *stop) => return,
             () = &mut hurry => {
+                hurry.set(probe.hurry.notified().fuse());
                 is_hurried = true;
                 ticks.reset_immediately();
             }

@@ -22,6 +22,7 @@ use keyquake_systems::{LeaderWatch, System};
 use keyquake_workloads::{Backoff, LeaderHint, Recorder};
 use tokio::sync::watch;
 
+use super::closing_restart::ClosingRestart;
 use super::environment::Environment;
 use super::error::with_relative_paths;
 use super::evidence::Requests;
@@ -46,6 +47,7 @@ pub struct RunningCluster {
     pub leader: Arc<LeaderWatch>,
     pub starts: Arc<StartWatch>,
     pub final_restarts: FinalRestarts,
+    pub(super) closing: ClosingRestart,
     pub rollout: Rollout,
     pub active: ActiveFaults,
     pub progress: ProgressLog,
@@ -90,6 +92,7 @@ impl RunningCluster {
             history: environment.folder.history(),
             observer: environment.observer.clone(),
             final_restarts: FinalRestarts::default(),
+            closing: ClosingRestart::new(&environment.plan),
             rollout: rollout(environment),
             active: environment.active.clone(),
             progress: ProgressLog::new(environment),
@@ -267,6 +270,10 @@ impl Watcher for RunningCluster {
     }
 
     fn recovery_delay(&self, entry: usize) -> Duration {
+        if self.closing.intercept(entry) {
+            // Any delay makes the entry yield. This one is long enough not to expire before it is first polled.
+            return Duration::from_millis(50);
+        }
         let (now_ns, bound) = (self.now_ns(), self.system.facts().recovery_bound);
         let backoff = Duration::from_nanos(self.backoff().with_new_fault_ns(now_ns));
         if is_cut_short(&self.plan.faults, entry, backoff, bound) {
@@ -323,6 +330,9 @@ impl FaultSink for RunningCluster {
             self.notify(record.fault, &record.nodes, change, rotation);
         }
         let is_over = matches!(record.state, FaultStep::Healed | FaultStep::HealFailed);
+        if is_over {
+            self.closing.record_finished_entry();
+        }
         if let Some(requests) = self.requests.as_ref().filter(|_| is_over) {
             requests.after_fault(record.fault, name);
         }

@@ -5,21 +5,22 @@ use std::time::Duration;
 
 use anyhow::bail;
 use keyquake_invariants::Invariant;
-use keyquake_nemesis::{POWER_LOSS, PlannedFault, Target};
+use keyquake_nemesis::{POWER_LOSS, PlannedFault, RESTART, Target};
 use keyquake_operator::{
     CATALOGUE, Call, CallRequest, MEMBER, Member, MemberChange, Release, TRANSFER, UNNAMED_RELEASE,
     check_step,
 };
 use keyquake_plan::{ClusterPlan, Encryption, FORMAT, Plan};
+use keyquake_runner::closing_restart;
 use keyquake_systems::StoreFacts;
 use keyquake_trials::situations::{Need, SITUATIONS};
 use serde::de::DeserializeSeed;
 use toml::{Table, Value};
 
-use super::form::{PlanForm, select};
+use super::form::{PlanForm, Weakening, select};
 use super::requirement::StoreRequirement;
 use super::template::{Template, WeakerStep};
-use super::{PREVIOUS_BUILD, SuiteOptions, workloads};
+use super::{PREVIOUS_BUILD, SuiteOptions, ending, workloads};
 use crate::campaign::available::unpromised;
 
 /// The reason why a template does not apply to a store.
@@ -63,20 +64,50 @@ impl PlanForms {
             release: release.to_owned(),
             ..ClusterPlan::new(options.system, 3)
         };
-        PlanForms {
+        let mut forms = PlanForms {
             template,
             store: store.clone(),
             cluster,
             seed: options.seed,
+        };
+        // A step can remove the restart with which the strongest form ends by itself.
+        let general = forms.steps().iter().filter(|step| !step.is_per_workload());
+        let weakest = PlanForm::from_iter(general.map(|step| Weakening {
+            step: step.name.clone(),
+            workload: None,
+        }));
+        let has_ending = |form: &PlanForm| forms.final_entry(form).is_some();
+        if has_ending(&PlanForm::new()) || !weakest.is_empty() && has_ending(&weakest) {
+            forms.template.weaker.push(ending::weaker_step());
         }
+        forms
     }
 
+    /// Returns the template's steps, followed by [`ending::FINAL_RESTART`] if the plan gets that ending.
     pub fn steps(&self) -> &[WeakerStep] {
         &self.template.weaker
     }
 
     pub fn has_race(&self) -> bool {
         self.template.has_race
+    }
+
+    /// Returns whether the plan's question is about keys, rotations, cutovers, guards or the KMS. Other plans may use
+    /// encryption too, but still have a purpose without it.
+    pub fn is_about_encryption(&self) -> bool {
+        use StoreRequirement::{Encryption, KeyFile, OnlineRotation, RotateKey};
+        let Template { since, needs, .. } = &self.template;
+        let is_about_keys = |need| [Encryption, KeyFile, OnlineRotation, RotateKey].contains(need);
+        since.is_some() || self.template.needs_kms || needs.iter().any(is_about_keys)
+    }
+
+    /// Returns whether this index into the faults of a form's plan belongs to the [`ending`].
+    pub fn is_final_entry(&self, form: &PlanForm, entry: u32) -> bool {
+        self.final_entry(form) == Some(entry as usize)
+    }
+
+    fn final_entry(&self, form: &PlanForm) -> Option<usize> {
+        closing_restart(&self.plan(form).ok()?)
     }
 
     /// Fails if the form is not a valid plan, for example because it has no workload left.
@@ -210,7 +241,7 @@ fn plan(forms: &PlanForms, form: &PlanForm) -> anyhow::Result<Plan> {
     require.sort();
     require.dedup();
 
-    let plan = Plan {
+    let mut plan = Plan {
         format: FORMAT,
         seed: forms.seed,
         time,
@@ -223,6 +254,9 @@ fn plan(forms: &PlanForms, form: &PlanForm) -> anyhow::Result<Plan> {
         writes: None,
         must: None,
     };
+    if !unpromised.contains_key(RESTART.name) {
+        ending::append(&mut plan, template, form);
+    }
     plan.check()?;
     Ok(plan)
 }

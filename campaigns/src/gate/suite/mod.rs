@@ -1,6 +1,7 @@
 //! The gate's fixed suite: short plans that each answer one question about a build (see `docs/gate-suite.md`).
 //!
 //! `template` reads the files in `plans/`, and `adapt` fits each `form` of them to what the store supports.
+//! `ending` appends a restart of every node.
 //!
 //! # Limits
 //!
@@ -19,13 +20,14 @@
 //! - Outside the scripts, values reach 12 MiB over the default protocol and 1 MiB over gRPC. They reach just over 1 MiB
 //!   across an upgrade, and 12 MiB in a snapshot. Key names are ASCII, and multi-key transactions write only short
 //!   values.
-//! - Snapshots reach about 1,000 rows or 20 MiB. The node that installs such a snapshot neither leads nor restarts
-//!   afterwards, and only the newest version of each row is compared.
+//! - Snapshots reach about 1,000 rows or 20 MiB. The node that installs such a snapshot may never lead, and only the
+//!   newest version of each row is compared.
 //! - A store without learners gets its 12 MiB value only on a single node.
 //! - With a store file, a build that lowers a size limit can pass.
 //! - `rotation` (RESP) and `rotation-raft` (gRPC) write dozens of empty values, and the other plans only a few.
 
 mod adapt;
+mod ending;
 mod form;
 mod requirement;
 mod template;
@@ -41,6 +43,7 @@ use keyquake_trials::situations::SITUATIONS;
 
 use self::adapt::Inapplicable;
 pub use self::adapt::PlanForms;
+pub use self::ending::FINAL_RESTART;
 pub use self::form::{PlanForm, Weakening};
 pub use self::template::WeakerStep;
 use self::template::{Template, sources};

@@ -8,6 +8,7 @@
 //! - A workload or fault with `unless = "STEP"` is removed by that step, and one with `only = "STEP"` is added by it. One
 //!   with `needs` is removed if the store does not meet that requirement.
 
+use keyquake_nemesis::Target;
 use keyquake_systems::StoreFacts;
 use serde::Deserialize;
 use toml::{Table, Value};
@@ -187,6 +188,8 @@ pub(super) struct Template {
     pub workloads: Vec<Table>,
     #[serde(default)]
     pub faults: Vec<Table>,
+    /// The nodes of the [final restart](super::ending), if the plan leaves a member unable to start.
+    pub final_restart: Option<Target>,
     #[serde(default)]
     pub weaker: Vec<WeakerStep>,
 }
@@ -207,6 +210,8 @@ pub struct WeakerStep {
     pub(super) workload: Table,
     #[serde(default)]
     pub removes_workload: bool,
+    /// Overrides the template's `final-restart`.
+    pub(super) final_restart: Option<Target>,
 }
 
 impl WeakerStep {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use keyquake_nemesis::{RESTART, Target, Trigger};
 use keyquake_operator::{MemberChange, Release, Roll};
 use keyquake_plan::Encryption;
 use keyquake_workloads::{Protocol, WORKLOADS};
@@ -158,7 +159,7 @@ fn failover_outlasts_the_recovery_bound() {
         let failover = suite.plans.iter().find(|one| one.name == "failover");
         let plan = &failover.unwrap().plan;
         let bound = keyquake_systems::facts(plan.cluster.system).recovery_bound;
-        assert!(plan.faults.last().unwrap().hold > bound, "{system}");
+        assert!(plan.faults[0].hold > bound, "{system}");
     }
 }
 
@@ -287,6 +288,97 @@ fn the_simulation_has_the_shape_of_the_suite() {
     let plans = suite_of("elastickv", |options| options.rollback = false).plans;
     let races = plans.iter().filter(|one| one.forms.has_race()).count();
     assert_eq!((plans.len(), races), crate::gate::simulation::SUITE_SIZE);
+}
+
+fn form_of(steps: &[&str]) -> PlanForm {
+    PlanForm::from_iter(steps.iter().map(|step| Weakening {
+        step: (*step).to_owned(),
+        workload: None,
+    }))
+}
+
+fn plan_of(system: &str, name: &str) -> SuitePlan {
+    let mut plans = suite_of(system, |_| {}).plans.into_iter();
+    plans.find(|one| one.name == name).unwrap()
+}
+
+#[test]
+fn every_plan_ends_with_a_restart_that_its_last_step_removes() {
+    for system in SystemName::names() {
+        for SuitePlan {
+            name, plan, forms, ..
+        } in suite_of(system, |_| {}).plans
+        {
+            let (strongest, without) = (PlanForm::new(), form_of(&[FINAL_RESTART]));
+            let weaker = forms.plan(&without).unwrap();
+            let (last, earlier) = plan.faults.split_last().unwrap();
+            let entries = 0..plan.faults.len() as u32;
+            let ending = |form| {
+                Vec::from_iter((entries.clone()).filter(|one| forms.is_final_entry(form, *one)))
+            };
+            assert!(ending(&without).is_empty(), "{system} {name}");
+            if weaker == plan {
+                assert!(ending(&strongest).is_empty(), "{system} {name}");
+                assert!(last.kind.terminates_nodes || Roll::of(last).is_some());
+                assert!(last.target == Target::All || plan.all_nodes() == 1);
+                continue;
+            }
+            assert_eq!(ending(&strongest), [entries.end - 1], "{system} {name}");
+            assert_eq!(forms.steps().last().unwrap().name, FINAL_RESTART);
+            assert_eq!((last.kind, last.at), (&RESTART, weaker.time));
+            assert_eq!(
+                (earlier, &plan.workloads),
+                (&weaker.faults[..], &weaker.workloads)
+            );
+            // `Plan::check` ignores the wait for operations, but the restart would not wait for such an entry.
+            for entry in earlier {
+                if let Some(when) = &entry.when
+                    && matches!(when.trigger, Trigger::Operations(_))
+                {
+                    assert!(when.within.unwrap() + entry.hold <= last.at, "{name}");
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn the_ending_depends_on_how_a_form_leaves_the_cluster() {
+    let two = Some(Target::Nodes(vec![0, 1]));
+    for (name, steps, target) in [
+        ("rotation", &[][..], None),
+        ("restart-empty", &[], Some(Target::All)),
+        ("requests-crash", &[], None),
+        ("requests-crash", &["one-crash"], Some(Target::All)),
+        ("startup-guards-old-sidecar", &[], two.clone()),
+        ("startup-guards-cutover", &[], Some(Target::All)),
+        ("startup-guards-cutover", &["stays-down"], two),
+    ] {
+        let (forms, form) = (plan_of("elastickv", name).forms, form_of(steps));
+        let mut faults = forms.plan(&form).unwrap().faults;
+        let last = faults.pop().unwrap();
+        let is_final = forms.is_final_entry(&form, faults.len() as u32);
+        assert_eq!(is_final.then_some(last.target), target, "{name} {steps:?}");
+        let has_step = forms.steps().iter().any(|one| one.name == FINAL_RESTART);
+        assert_eq!(has_step, name != "rotation", "{name}");
+    }
+}
+
+#[test]
+fn a_plan_that_only_uses_encryption_is_not_about_it() {
+    for (system, name, expected) in [
+        ("elastickv", "rotation", true),
+        ("elastickv", "startup-guards", true),
+        ("elastickv", "restart-empty", true),
+        ("nats", "rotate-key", true),
+        ("nats", "kill-during-rotation", true),
+        ("vault", "snapshot-encrypted", true),
+        ("elastickv", "snapshot", false),
+        ("elastickv", "upgrade", false),
+    ] {
+        let forms = plan_of(system, name).forms;
+        assert_eq!(forms.is_about_encryption(), expected, "{system} {name}");
+    }
 }
 
 fn page(name: &str) -> String {
