@@ -8,23 +8,30 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use keyquake_audit::{CatchUp, MemberService, ReplicaProgress};
-use keyquake_nemesis::{RESTART, ScheduleReport};
+use keyquake_nemesis::{KILL, RESTART, ScheduleReport};
 use keyquake_plan::Plan;
 use tokio::sync::{SetOnce, watch};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::catch_up::wait_for_catch_up;
 use super::drive::TAIL;
+use super::overtime::LIMIT;
 use super::running_cluster::RunningCluster;
 
+/// The duration of a closing restart.
+pub const CLOSING_DOWNTIME: Duration = Duration::from_millis(100);
+/// The time that requests in flight get to complete before it.
+const DRAIN_TIME: Duration = Duration::from_millis(100);
 /// How long the clients continue after a closing restart, whose nodes already serve by then.
 const CLOSING_TAIL: Duration = Duration::from_millis(500);
 
-/// Returns the index of the plan's last entry, if that is a `restart` that lasts until the end of the plan's time.
+/// Returns the index of the plan's last entry, if that is a `kill` or `restart` for the last [`CLOSING_DOWNTIME`] of
+/// the plan's time.
 pub fn closing_restart(plan: &Plan) -> Option<usize> {
     let (last, earlier) = plan.faults.split_last()?;
-    (last.kind == &RESTART && last.when.is_none() && last.at + last.hold == plan.time)
-        .then_some(earlier.len())
+    let is_last_moment =
+        last.when.is_none() && last.hold == CLOSING_DOWNTIME && last.at + last.hold == plan.time;
+    (is_last_moment && [&KILL, &RESTART].contains(&last.kind)).then_some(earlier.len())
 }
 
 pub(super) struct ClosingRestart {
@@ -98,12 +105,18 @@ async fn wait_for_recovery(running: &RunningCluster, overtime: impl Future<Outpu
     if let Some(finished) = last_finished {
         sleep_until(finished + TAIL).await;
     }
+    let planned_end = Instant::now();
     overtime.await;
+    if planned_end.elapsed() >= LIMIT {
+        // The host is too slow for a verdict, and the restart would be followed by as much overtime again.
+        return false;
+    }
     // A replay may still have to reach the number of writes that it recorded for the restart.
     let last = running.plan.faults.last();
     if last.is_some_and(|restart| restart.progress.writes.is_none()) {
         // Further requests would cost CPU time, and most of them would find their node down.
         running.load.limit_writes(Some(0));
+        sleep(DRAIN_TIME).await;
     }
     let evidence = wait_for_catch_up(running).await;
     let mut groups = evidence.settled.iter().chain(&evidence.further_groups);
@@ -140,8 +153,13 @@ mod tests {
     #[test]
     fn only_a_restart_that_ends_with_the_plan_closes_it() {
         for (last, expected) in [
-            (r#"at = "4s", for = "1s", fault = "restart""#, Some(1)),
-            (r#"at = "3s", for = "1s", fault = "restart""#, None),
+            (
+                r#"at = "4900ms", for = "100ms", fault = "restart""#,
+                Some(1),
+            ),
+            (r#"at = "4900ms", for = "100ms", fault = "kill""#, Some(1)),
+            (r#"at = "4900ms", for = "100ms", fault = "pause""#, None),
+            (r#"at = "3s", for = "100ms", fault = "restart""#, None),
             (r#"at = "4s", for = "1s", fault = "kill""#, None),
         ] {
             assert_eq!(closing_restart(&plan(last)), expected, "{last}");
@@ -150,7 +168,7 @@ mod tests {
 
     #[test]
     fn the_schedule_is_not_suspended_during_another_entry() {
-        let closing = ClosingRestart::new(&plan(r#"at = "4s", for = "1s", fault = "restart""#));
+        let closing = ClosingRestart::new(&plan(r#"at = "4900ms", for = "100ms", fault = "kill""#));
         assert!(!closing.intercept(0) && !closing.intercept(1));
         closing.record_finished_entry();
         assert!(closing.intercept(1));

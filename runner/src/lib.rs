@@ -50,7 +50,7 @@ use anyhow::{Context, anyhow};
 use keyquake_cluster::{HealReport, HealedRun, NetworkKind, enter_own_hub};
 use keyquake_docker::{ContainerUndoer, Engine};
 
-pub use self::closing_restart::closing_restart;
+pub use self::closing_restart::{CLOSING_DOWNTIME, closing_restart};
 use self::docker::Docker;
 use self::environment::Environment;
 pub(crate) use self::environment::RecordedRun;

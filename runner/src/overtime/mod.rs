@@ -16,7 +16,7 @@ use crate::running_cluster::RunningCluster;
 use crate::scheduling::DelayWatch;
 
 /// The longest overtime, unless the recovery bound needs more.
-const LIMIT: Duration = Duration::from_secs(60);
+pub(super) const LIMIT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The overtime after which its reason is reported to the observer.
 const NOTICEABLE_NS: u64 = 2_000_000_000;

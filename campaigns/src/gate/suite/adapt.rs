@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::bail;
 use keyquake_invariants::Invariant;
-use keyquake_nemesis::{POWER_LOSS, PlannedFault, RESTART, Target};
+use keyquake_nemesis::{POWER_LOSS, PlannedFault, Target};
 use keyquake_operator::{
     CATALOGUE, Call, CallRequest, MEMBER, Member, MemberChange, Release, TRANSFER, UNNAMED_RELEASE,
     check_step,
@@ -254,9 +254,7 @@ fn plan(forms: &PlanForms, form: &PlanForm) -> anyhow::Result<Plan> {
         writes: None,
         must: None,
     };
-    if !unpromised.contains_key(RESTART.name) {
-        ending::append(&mut plan, template, form);
-    }
+    ending::append(&mut plan, template, form);
     plan.check()?;
     Ok(plan)
 }

@@ -3,20 +3,18 @@
 //! The restart lasts until the end of the plan's time, which makes it a [`keyquake_runner::closing_restart`]. The runner
 //! starts it only once the cluster has recovered, and afterwards reads every key through every node.
 
-use std::time::Duration;
-
 use keyquake_nemesis::{KILL, POWER_LOSS, PlannedFault, RESTART, Target};
 use keyquake_operator::ROLL;
 use keyquake_plan::Plan;
+use keyquake_runner::CLOSING_DOWNTIME;
 use toml::Table;
 
 use super::form::PlanForm;
 use super::template::{Template, WeakerStep};
+use crate::campaign::available::unpromised;
 
 /// The name of the step that removes the ending.
 pub const FINAL_RESTART: &str = "final-restart";
-
-const DOWNTIME: Duration = Duration::from_millis(100);
 
 pub(super) fn weaker_step() -> WeakerStep {
     WeakerStep {
@@ -35,15 +33,23 @@ pub(super) fn append(plan: &mut Plan, template: &Template, form: &PlanForm) {
     if form.iter().any(|one| one.step == FINAL_RESTART) || ends_with_restart(plan) {
         return;
     }
+    // A kill is faster. When all nodes shut down together, the last ones often wait seconds for a majority.
+    let unpromised = unpromised(plan.cluster.system, None);
+    let Some(kind) = [&KILL, &RESTART]
+        .into_iter()
+        .find(|kind| !unpromised.contains_key(kind.name))
+    else {
+        return;
+    };
     let of_step =
         (template.steps_of(form, None).into_iter()).find_map(|step| step.final_restart.as_ref());
     let target = of_step.or(template.final_restart.as_ref());
     plan.faults.push(PlannedFault {
         at: plan.time,
-        hold: DOWNTIME,
-        ..PlannedFault::held(0, 0, &RESTART, target.cloned().unwrap_or(Target::All))
+        hold: CLOSING_DOWNTIME,
+        ..PlannedFault::held(0, 0, kind, target.cloned().unwrap_or(Target::All))
     });
-    plan.time += DOWNTIME;
+    plan.time += CLOSING_DOWNTIME;
 }
 
 /// Returns whether the last entry makes every node start from the data that the workloads wrote.

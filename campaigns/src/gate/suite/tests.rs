@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use keyquake_nemesis::{RESTART, Target, Trigger};
+use keyquake_nemesis::{KILL, RESTART, Target, Trigger};
 use keyquake_operator::{MemberChange, Release, Roll};
 use keyquake_plan::Encryption;
 use keyquake_workloads::{Protocol, WORKLOADS};
@@ -325,7 +325,7 @@ fn every_plan_ends_with_a_restart_that_its_last_step_removes() {
             }
             assert_eq!(ending(&strongest), [entries.end - 1], "{system} {name}");
             assert_eq!(forms.steps().last().unwrap().name, FINAL_RESTART);
-            assert_eq!((last.kind, last.at), (&RESTART, weaker.time));
+            assert!([&KILL, &RESTART].contains(&last.kind) && last.at == weaker.time);
             assert_eq!(
                 (earlier, &plan.workloads),
                 (&weaker.faults[..], &weaker.workloads)
