@@ -18,7 +18,9 @@ impl State {
 
     fn expects_down(&self, node: u16) -> bool {
         let may_halt = |model: &Model| model.may_halt(node);
-        self.exited.contains(&node) || self.model.as_ref().is_some_and(may_halt)
+        self.exited.contains(&node)
+            || self.may_exit.contains(&node)
+            || self.model.as_ref().is_some_and(may_halt)
     }
 }
 
@@ -77,7 +79,18 @@ impl Rollout {
 
     /// Records that a node is being started again.
     pub fn started(&self, node: u16) {
-        self.state().exited.remove(&node);
+        let mut state = self.state();
+        state.exited.remove(&node);
+        state.may_exit.remove(&node);
+    }
+
+    /// Allows a node to exit at any time until it is started again.
+    pub(crate) fn allow_exit(&self, node: u16) {
+        self.state().may_exit.insert(node);
+    }
+
+    pub(crate) fn may_exit(&self, node: u16) -> bool {
+        self.state().may_exit.contains(&node)
     }
 }
 
@@ -117,6 +130,15 @@ mod tests {
         rollout.started(0);
         assert_eq!(rollout.accounts_for(recorded), Some(true));
         assert_eq!(rollout.accounts_for(overlooked), Some(false));
+    }
+
+    #[test]
+    fn an_exit_is_allowed_only_until_the_next_start() {
+        let rollout = Rollout::default();
+        rollout.allow_exit(0);
+        assert!(rollout.unexplained_exit(0).is_none() && rollout.unexplained_exit(1).is_some());
+        rollout.started(0);
+        assert!(rollout.unexplained_exit(0).is_some());
     }
 
     #[test]

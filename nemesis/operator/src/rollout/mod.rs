@@ -40,6 +40,8 @@ struct State {
     accounted_exits: BTreeMap<u16, u64>,
     /// Nodes that are down, and whose exit has already been compared with the allowed outcomes.
     exited: BTreeSet<u16>,
+    /// Nodes whose current process may exit at any time, because it runs on data that does not belong in the cluster.
+    may_exit: BTreeSet<u16>,
     /// Nodes that cannot start successfully until their release, flags or files change.
     lost: BTreeMap<u16, LostNode>,
     /// Nodes that crashed, but might restart successfully.

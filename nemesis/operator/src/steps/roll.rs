@@ -97,6 +97,10 @@ impl RollStep<'_> {
             _ if !started.checked => return Err(how),
             _ => return Ok((pid, false, how)),
         }
+        if context.rollout.may_exit(node) {
+            // The node could exit during the queries below.
+            return Ok((pid, true, how));
+        }
         let release_info = self
             .check_release(context, &spec)
             .await
@@ -169,7 +173,9 @@ impl Fault for RollStep<'_> {
                 NodeStatus::Running { pid: now } if now == pid && serves => {
                     Ok(format!("{name} is running"))
                 }
-                NodeStatus::Exited(exit_status) if !serves => Ok(format!("{name} {exit_status}")),
+                NodeStatus::Exited(exit_status) if !serves || context.rollout.may_exit(node) => {
+                    Ok(format!("{name} {exit_status}"))
+                }
                 status => Err(format!(
                     "{name} should be running as pid {pid} (node status: {status})"
                 )),
@@ -187,6 +193,11 @@ impl Fault for RollStep<'_> {
             let stays_down = |(of, _, serves): &(u16, u32, bool)| *of == node && !serves;
             seen.push(if self.started.iter().any(stays_down) {
                 Ok(format!("{} stays down", context.run.cluster.id(node)))
+            } else if context.rollout.may_exit(node) {
+                Ok(format!(
+                    "{} does not have to serve",
+                    context.run.cluster.id(node)
+                ))
             } else {
                 ensure_serving(context.run, node).await
             });

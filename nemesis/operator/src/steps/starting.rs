@@ -118,6 +118,13 @@ impl Start<'_> {
         let disk = may_refuse.then(|| context.operator.disk_state(&spec));
         let start_time = Instant::now();
         context.rollout.started(node);
+        // Such a node may serve at first, and notice the mistake only when the leader contacts it.
+        let loses_data = |what: &Tamper| matches!(what, Tamper::DataWiped | Tamper::DataCloned);
+        if self.expect.is_empty()
+            && (tampers.iter().any(loses_data) || self.step && context.rollout.was_removed(node))
+        {
+            context.rollout.allow_exit(node);
+        }
         let started = context.run.cluster.restart(node, spec.clone()).await;
         let pid = started
             .map_err(|error| format!("failed to restart {name} (previously {was}): {error}"))?;
