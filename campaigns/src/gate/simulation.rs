@@ -42,7 +42,7 @@ const LISTED: Shape = Shape {
     optional_share: OPTIONAL_SHARE,
 };
 /// The number of the suite's plans for the staged rollout, and of those that have a race.
-pub const SUITE_SIZE: (usize, usize) = (57, 24);
+pub const SUITE_SIZE: (usize, usize) = (60, 25);
 /// The default gate on two cores.
 const SUITE: Shape = Shape {
     plans: SUITE_SIZE.0,

@@ -17,6 +17,7 @@ pub(super) enum StoreRequirement {
     Members,
     Learners,
     DegradedJoins,
+    WrongData,
     Groups,
     Encryption,
     RotateKey,
@@ -48,6 +49,8 @@ impl StoreRequirement {
             }),
             // A store may refuse this as a precaution. Only the rollout's specification forbids that.
             Self::DegradedJoins => store.has_rollout,
+            // With a store file, `roll` cannot tamper with files, and every start must succeed.
+            Self::WrongData => store.has_rollout,
             Self::Groups => store.has_raft_groups,
             Self::Encryption => store.has_encryption,
             Self::RotateKey => store.key_rotation().is_some(),
@@ -71,6 +74,7 @@ impl fmt::Display for StoreRequirement {
             Self::Members => "membership changes",
             Self::Learners => "learners",
             Self::DegradedJoins => "joins while a member is down",
+            Self::WrongData => "starts on the wrong data",
             Self::Groups => "several Raft groups",
             Self::Encryption => "encryption",
             Self::RotateKey => "the `rotate-key` step",

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use keyquake_nemesis::{KILL, RESTART, Target, Trigger};
-use keyquake_operator::{MemberChange, Release, Roll};
+use keyquake_nemesis::{KILL, PAUSE, RESTART, Target, Trigger};
+use keyquake_operator::{MemberChange, ROLL, Release, Roll};
 use keyquake_plan::Encryption;
 use keyquake_workloads::{Protocol, WORKLOADS};
 
@@ -378,6 +378,34 @@ fn a_plan_that_only_uses_encryption_is_not_about_it() {
     ] {
         let forms = plan_of(system, name).forms;
         assert_eq!(forms.is_about_encryption(), expected, "{system} {name}");
+    }
+}
+
+#[test]
+fn only_a_store_with_rollout_rules_starts_on_the_wrong_data() {
+    for (system, has_rules) in [("elastickv", true), ("etcd", false)] {
+        let suite = suite_of(system, |_| {});
+        for name in ["wiped-member", "cloned-member"] {
+            assert_eq!(names(&suite).contains(&name), has_rules, "{system} {name}");
+        }
+        let faults = plan_of(system, "removed-leader").plan.faults;
+        assert_eq!(faults.iter().any(|one| one.kind == &ROLL), has_rules);
+    }
+}
+
+#[test]
+fn clients_wait_for_the_retries_after_a_killed_and_a_paused_leader() {
+    for system in ["elastickv", "etcd", "nats"] {
+        let plan = plan_of(system, "requests-leader-change").plan;
+        for kind in [&KILL, &PAUSE] {
+            let mut of_leader = plan
+                .faults
+                .iter()
+                .filter(|one| one.target == Target::Leader);
+            let hold = of_leader.find(|one| one.kind == kind).unwrap().hold;
+            let waits = plan.workloads.iter().all(|one| one.op_timeout > 2 * hold);
+            assert!(waits, "{system} {kind}");
+        }
     }
 }
 
