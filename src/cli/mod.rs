@@ -507,6 +507,11 @@ pub struct GateArgs {
     /// Run the nodes as processes (the default, unless there is an --image) or containers; this overrides the file
     #[arg(long, value_enum)]
     pub runtime: Option<RuntimeName>,
+    /// Instead of deciding on the build, run the plans on it for this long. Later gates that have it as their previous
+    /// release then know its old bugs
+    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration,
+        conflicts_with_all = ["previous_binary", "previous_image", "save_baseline", "dry_run", "example"])]
+    pub record: Option<std::time::Duration>,
     /// If the build passes, save its performance as the baseline for the next build
     #[arg(long)]
     pub save_baseline: bool,

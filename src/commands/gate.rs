@@ -2,6 +2,7 @@
 
 mod dry_run;
 mod input;
+pub mod record;
 
 use std::path::Path;
 
@@ -14,6 +15,7 @@ use keyquake_campaigns::gate::decision::{GateScope, decide};
 use keyquake_campaigns::gate::parts::of_shard;
 use keyquake_campaigns::gate::plans::GatePlan;
 use keyquake_campaigns::gate::queue::GateQueue;
+use keyquake_campaigns::gate::record::excerpt::RecordExcerpt;
 use keyquake_campaigns::gate::report::{GateReport, Problem, ProblemKind};
 use keyquake_campaigns::gate::retention::free_space;
 use keyquake_campaigns::gate::session::{GateWork, INTERRUPTED, TIME_LIMIT};
@@ -28,8 +30,8 @@ use keyquake_results::counted;
 use keyquake_terminal::screen::print_markdown;
 use keyquake_trials::engine::run_all;
 use keyquake_trials::progress::warn;
-use keyquake_trials::setup::{TrialSetup, network_mode};
 use keyquake_trials::{Shard, clock};
+use serde::Serialize;
 
 use self::input::GateInput;
 use super::campaign_preview::example;
@@ -60,6 +62,9 @@ pub fn gate(args: GateArgs) -> Result<Done, Failure> {
         return dry_run::dry_run(&gate, shard);
     }
     warn_of_missing(&gate.missing_releases);
+    if let Some(time) = args.record {
+        return record::record(&gate, time, known, job, shard);
+    }
     let (mut report, uploaded) = run(&gate, known, job, shard)?;
     print_report(&args.results.root, &mut report, args.json)?;
     if let Some(path) = &gate.file.gate.baseline
@@ -87,12 +92,7 @@ fn run(
         args, file, builds, ..
     } = gate;
     let results = args.results.root.as_path();
-    let mut setup = TrialSetup::open(
-        results,
-        (".gate", "gate"),
-        network_mode(&file.runtimes().map_err(input)?),
-        builds.candidate.clone(),
-    )?;
+    let mut setup = gate.setup()?;
     page::clear(results)?;
     let host = setup.options.host();
     let mut all = gate.plans(&host).map_err(input)?;
@@ -101,6 +101,7 @@ fn run(
         gate.outline(&all, &identities)?,
         gate.tested(&all, &identities),
     );
+    let record = gate.record(&mut all, &identities).map_err(input)?;
     let plans = of_shard(all.all, shard, file.time);
     let mounts_disks = plans
         .iter()
@@ -117,6 +118,13 @@ fn run(
         args.seed,
         humantime::format_duration(file.gate.limit)
     );
+    if let Some(RecordExcerpt { summary, .. }) = &record {
+        eprintln!(
+            "using the record of {}, with {}",
+            summary.build,
+            counted(summary.trials, "trial")
+        );
+    }
     let cache = GateCache::open(results, &identities)?;
     outline.name = (!identities.are_fixed()).then(|| match &job {
         Some(job) => job.part.job.clone(),
@@ -141,6 +149,7 @@ fn run(
             .filter(|_| shard.number() == 1)
             .collect(),
         outline,
+        record,
         ..GateWork::default()
     };
     let mut queue = GateQueue::new(
@@ -178,13 +187,7 @@ fn run(
     });
     setup.work_dir.end();
     // Propagate the error only now, so that the results of finished trials are still uploaded.
-    ran.map_err(|error| {
-        if error.is::<WrongStage>() {
-            input(error)
-        } else {
-            error.into()
-        }
-    })?;
+    ran.map_err(failure)?;
     if setup.options.stop.is_stopped() {
         scope.interruptions.push(Problem::new(
             ProblemKind::Interrupted,
@@ -200,14 +203,26 @@ fn run(
     let mut report = decide(&work, scope, known.read());
     report.command = gate.command();
     report.part = part.filter(|_| !shard.is_unsharded());
-    if let Err(error) = free_space(results, file.keep, known.read(), &report) {
+    let needed = report.problems.iter().filter_map(|one| one.run.clone());
+    if let Err(error) = free_space(results, file.keep, known.read(), report.began, needed) {
         warn(keyquake_runner::with_causes(&error));
     }
     // If a failed gate started over, retrying could pass an intermittent regression.
     if report.verdict == Verdict::Valid {
         cache.finish();
+        if shard.is_unsharded() {
+            work.carry_over_record(results);
+        }
     }
     Ok((report, uploaded))
+}
+
+fn failure(error: anyhow::Error) -> Failure {
+    if error.is::<WrongStage>() {
+        input(error)
+    } else {
+        error.into()
+    }
 }
 
 fn advice(gate: &GateInput<'_>, cache: &GateCache) -> String {
@@ -223,15 +238,20 @@ fn advice(gate: &GateInput<'_>, cache: &GateCache) -> String {
 pub fn print_report(results: &Path, report: &mut GateReport, is_json: bool) -> anyhow::Result<()> {
     page::add_run_details(results, report);
     let page = page::write(results, report)?;
+    print_page(report, is_json, || page::markdown(report), &page)
+}
+
+fn print_page(
+    report: &impl Serialize,
+    is_json: bool,
+    markdown: impl Fn() -> String,
+    page: &Path,
+) -> anyhow::Result<()> {
     if is_json {
         println!("{}", serde_json::to_string_pretty(report)?);
         eprintln!("report   {}", page.display());
     } else {
-        print_markdown(&format!(
-            "{}\nreport   {}",
-            page::markdown(report),
-            page.display()
-        ))
+        print_markdown(&format!("{}\nreport   {}", markdown(), page.display()))
     }
     Ok(())
 }

@@ -16,7 +16,7 @@ use keyquake_terminal::screen::print_markdown;
 use keyquake_trials::work_dir::WorkDir;
 use serde::Serialize;
 
-use super::gate::print_report;
+use super::gate::{print_report, record};
 use super::merged_job::merged_job;
 use crate::cli::MergeArgs;
 use crate::exit::{Done, Failure, input};
@@ -39,6 +39,7 @@ pub fn merge(args: &MergeArgs) -> Result<Done, Failure> {
     let share_store = ShareStore::existing(&args.place).map_err(input)?;
     match merged_job(args, &share_store)? {
         (JobKind::Gate, job) => merge_gate(args, &share_store, &job),
+        (JobKind::Record, job) => merge_record(args, &share_store, &job),
         (JobKind::Replay, job) => merge_replay(args, &share_store, &job),
         (JobKind::Campaign, _) => merge_campaigns(args, &share_store),
     }
@@ -55,6 +56,16 @@ fn merge_gate(args: &MergeArgs, share_store: &ShareStore, job: &str) -> Result<D
         report.baseline().write(&results.join(BASELINE))?;
     }
     Ok(Done::Stored(report.verdict))
+}
+
+fn merge_record(args: &MergeArgs, share_store: &ShareStore, job: &str) -> Result<Done, Failure> {
+    let known = KnownFindings::read(&args.known).map_err(input)?;
+    let report = gate::record::session::merge(share_store, job, &known, &args.results.root)?;
+    Ok(record::print_report(
+        &args.results.root,
+        &report,
+        args.json,
+    )?)
 }
 
 fn merge_replay(args: &MergeArgs, share_store: &ShareStore, job: &str) -> Result<Done, Failure> {

@@ -20,6 +20,7 @@ pub fn merged_job(
     let campaigns = (JobKind::Campaign, String::new());
     let planned = [
         (JobKind::Gate, job_names(share_store, JobKind::Gate)?),
+        (JobKind::Record, job_names(share_store, JobKind::Record)?),
         (JobKind::Replay, job_names(share_store, JobKind::Replay)?),
     ];
     let planned = planned.iter().filter(|(_, jobs)| !jobs.is_empty());
@@ -42,9 +43,9 @@ pub fn merged_job(
         let error = anyhow!("unknown job {job} in {}", args.place);
         return Err(input(unknown(error, job, &names)));
     }
-    // If both campaigns and replays have uploaded results, default to the campaigns, because merging them is the common
+    // If campaigns and either records or replays have uploaded results, default to the campaigns, because merging them is the common
     // case.
-    if *kind == JobKind::Replay && has_campaigns {
+    if *kind != JobKind::Gate && has_campaigns {
         return Ok(campaigns);
     }
     let job = own_or_latest(&args.place, jobs, has_campaigns).map_err(input)?;

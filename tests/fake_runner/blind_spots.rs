@@ -7,10 +7,11 @@ use crate::fake::Outcome;
 use crate::fake_cli::FakeCli;
 
 const ALONE: &str = "gate gate.toml --json --parallel 1";
-const GATE: &str = "gate gate.toml --json --parallel 1 --previous-binary old";
-const SEVERAL_KEYS: &str = "Concurrent updates of several keys";
+pub const GATE: &str = "gate gate.toml --json --parallel 1 --previous-binary old";
+pub const RECORD: &str = "gate gate.toml --json --parallel 1 --record 2m --binary";
+pub const SEVERAL_KEYS: &str = "Concurrent updates of several keys";
 
-fn write_gate(cli: &FakeCli, plan: &str, candidate: &str, previous: &str) {
+pub fn write_gate(cli: &FakeCli, plan: &str, candidate: &str, previous: &str) {
     cli.scene()
         .executable("new", format!("recording {candidate}\nnew\n"));
     cli.scene()
@@ -18,50 +19,50 @@ fn write_gate(cli: &FakeCli, plan: &str, candidate: &str, previous: &str) {
     cli.write("gate.toml", &format!("format = 1\nbinary = ['new']\nknown = 'known.toml'\n[gate]\nsuite = ['{plan}']\nlimit = '5m'\n"));
 }
 
-/// Returns a script in which only one trial shows the bug of its build.
-fn only_trial(position: usize) -> [Outcome; 60] {
-    let mut script = [Outcome::Valid; 60];
-    script[position] = Outcome::ByPlan;
-    script
+/// Returns a script in which only these trials show the bug of their build.
+pub fn only_trials(positions: &[usize]) -> [Outcome; 60] {
+    std::array::from_fn(|at| {
+        if positions.contains(&at) {
+            Outcome::ByPlan
+        } else {
+            Outcome::Valid
+        }
+    })
 }
 
-fn blind_spots(report: &Value) -> Vec<&str> {
+pub fn blind_spots(report: &Value) -> Vec<&str> {
     array(&report["blind_spots"])
         .iter()
         .map(|one| string(&one["what"]))
         .collect()
 }
 
-pub fn a_weaker_form_is_cached_until_its_bug_is_fixed(cli: &FakeCli) {
-    write_gate(cli, "concurrency", "valid", "stale-read");
-    let gate = cli.run_scripted(GATE, &only_trial(0));
+pub fn without_a_record_the_candidate_starts_with_the_strongest_form(cli: &FakeCli) {
+    write_gate(cli, "concurrency", "stale-read", "stale-read");
+    // The third trial runs the weaker form, and the next two confirm that the bug is old.
+    let gate = cli.run_scripted(GATE, &only_trials(&[0, 1, 3, 4]));
     let report = gate.json();
     assert_eq!((gate.code, blind_spots(&report)), (0, vec![SEVERAL_KEYS]));
-    assert!(
-        array(&report["trials"])
-            .iter()
-            .all(|one| one["form"][0]["step"] == "one-key")
+    let forms = array(&report["trials"])
+        .iter()
+        .map(|one| one["form"][0]["step"].as_str());
+    assert_eq!(
+        Vec::from_iter(forms),
+        [None, Some("one-key"), Some("one-key")]
     );
     let reason = format!(
         "the previous release has {}",
         string(&report["blind_spots"][0]["finding"])
     );
-    for file in ["gate.md", "gate.html", "junit.xml"] {
+    for file in ["gate.html", "junit.xml"] {
         assert_contains(&cli.read(&format!("runs/gate/{file}")), &reason);
     }
 
+    // What an earlier gate has learned about the previous release weakens nothing.
     cli.scene().executable("new", "recording valid\nnewer\n");
-    let cached = cli.run(&format!("{GATE} --shard 1/1 --share share --job release"));
-    assert!(!cached.stderr.contains("on the previous release"));
-    let merged = cli.run("merge share --results merged --job release --json");
-    assert_eq!(
-        (merged.code, blind_spots(&merged.json())),
-        (0, vec![SEVERAL_KEYS])
-    );
-
-    write_gate(cli, "concurrency", "stale-read", "valid");
     let fixed = cli.run(GATE);
-    assert_eq!((fixed.code, blind_spots(&fixed.json())), (1, vec![]));
+    assert!(!fixed.stderr.contains("on the previous release"));
+    assert_eq!((fixed.code, blind_spots(&fixed.json())), (0, vec![]));
 }
 
 pub fn a_check_that_both_builds_always_violate_is_a_blind_spot(cli: &FakeCli) {
@@ -91,10 +92,8 @@ pub fn without_a_previous_release_only_accepted_findings_weaken(cli: &FakeCli) {
 
 pub fn harm_under_another_form_is_not_forgotten(cli: &FakeCli) {
     write_gate(cli, "concurrency", "cleartext-values", "stale-read");
-    // The fourth trial is the candidate's first, and runs the weaker form.
-    let mut script = only_trial(0);
-    script[3] = Outcome::ByPlan;
-    assert_eq!(cli.run_scripted(GATE, &script).code, 3);
+    cli.run_scripted(&format!("{RECORD} old"), &only_trials(&[0, 1, 2]));
+    assert_eq!(cli.run_scripted(GATE, &only_trials(&[0])).code, 3);
     write_gate(cli, "concurrency", "cleartext-values", "valid");
     let gate = cli.run_scripted(GATE, &[Outcome::Valid; 60]);
     assert_eq!((gate.code, blind_spots(&gate.json())), (3, vec![]));

@@ -10,6 +10,7 @@ mod fake_cli;
 mod gate;
 mod new_findings;
 mod previous_release;
+mod record;
 mod regressions;
 mod repeat;
 mod retention;
@@ -82,11 +83,18 @@ fn main() -> ExitCode {
         previous_release::only_plans_with_a_race_are_repeated_by_default,
         previous_release::a_gate_without_a_file_names_the_builds_and_the_regression,
         previous_release::random_trials_after_the_suite_are_optional,
-        blind_spots::a_weaker_form_is_cached_until_its_bug_is_fixed,
+        blind_spots::without_a_record_the_candidate_starts_with_the_strongest_form,
         blind_spots::a_check_that_both_builds_always_violate_is_a_blind_spot,
         blind_spots::without_a_previous_release_only_accepted_findings_weaken,
         blind_spots::harm_under_another_form_is_not_forgotten,
         blind_spots::a_plan_that_misses_its_situation_does_not_count,
+        previous_release::a_baseline_of_other_hardware_is_replaced_by_the_previous_release,
+        record::the_record_decides_the_form_and_no_candidate_changes_it,
+        record::recorded_harm_passes_without_the_previous_release_and_other_harm_blocks,
+        record::a_record_carries_over_but_excuses_no_fixed_bug,
+        record::the_next_record_reports_what_is_new,
+        record::a_record_can_be_interrupted_continued_and_sharded,
+        record::a_script_or_a_short_time_records_nothing,
         regressions::a_third_bug_is_listed_first_as_a_regression,
         regressions::an_unchanged_build_has_no_regressions,
         regressions::a_missed_bug_is_found_in_the_previous_build,

@@ -362,3 +362,22 @@ pub fn the_waiver_of_a_script_covers_one_gate(cli: &FakeCli) {
     );
     assert_eq!([cli.run(GATE).code, cli.run(GATE).code], [0, 1]);
 }
+
+pub fn a_baseline_of_other_hardware_is_replaced_by_the_previous_release(cli: &FakeCli) {
+    write_gate(cli, "valid", "valid", "baseline = 'baseline.json'");
+    assert_eq!(cli.run(&format!("{GATE} --save-baseline")).code, 0);
+    let mut baseline: Value = serde_json::from_str(&cli.read("baseline.json")).expect("JSON");
+    baseline["machines"]["a.toml"] = "other hardware".into();
+    baseline["plans"]["a.toml"]["operations_per_s"] = 1e9.into();
+    cli.write("baseline.json", &baseline.to_string());
+    let gate = cli.run(GATE);
+    assert_contains(&gate.stderr, "a.toml on the previous release is valid");
+    let report = gate.json();
+    assert_eq!((gate.code, trials_in(&gate.stderr)), (0, 3));
+    assert!(report["warnings"].is_null());
+    assert!(
+        array(&report["trials"])
+            .iter()
+            .all(|one| one["before"] == one["speed"])
+    );
+}

@@ -1,5 +1,6 @@
 //! Generates the sample output in the manual from recorded runs. `scripts/tables.sh` updates the pages.
 
+use keyquake_results::escape::markdown::code_block;
 use keyquake_test_support::manual::check_generated;
 use keyquake_test_support::recorded;
 
@@ -25,7 +26,7 @@ bug = ["none", "none", "log-dir-not-synced"]
 pub fn the_manual_shows_current_output(_: &FakeCli) {
     check_generated("recorded", |_, _, name| {
         let output = sample(&FakeCli::new(), name);
-        format!("```text\n{}\n```\n", output.trim_end())
+        code_block("text", output.trim_end()) + "\n"
     });
 }
 

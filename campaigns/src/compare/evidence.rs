@@ -3,11 +3,13 @@
 //! Symptoms are matched by invariant, anomaly, protocol and circumstances, not by ID. They share one error budget, so
 //! old bugs rarely block an equal build.
 
+use std::collections::BTreeSet;
+
 use keyquake_findings::ViolationGroup;
 
-use super::rules::{Pooled, SymptomCase, TRIALS_FOR_ALWAYS};
-use super::samples::{BuildSample, BuildSide, PlanSamples};
-use super::symptom::{ComparisonResult, SymptomComparison, comparisons};
+use super::rules::{Pooled, SymptomCase};
+use super::samples::{BuildSample, BuildSide, PlanSamples, SampleOrigin};
+use super::symptom::{ComparisonResult, SymptomComparison, USUAL_LEAD, comparisons};
 
 /// The budget for false regressions in one gate. It is divided among the plans and then among each plan's symptoms, so
 /// that a shard and the merge of all shards use the same threshold.
@@ -22,6 +24,8 @@ pub struct BuildEvidence {
     total_plans: usize,
     /// The distinct violations of the previous release under any plan.
     on_previous: Vec<ViolationGroup>,
+    /// The IDs of the invariants that they violate.
+    violated: BTreeSet<String>,
 }
 
 pub struct PlanEvidence {
@@ -37,6 +41,7 @@ impl BuildEvidence {
             has_previous,
             total_plans,
             on_previous: Vec::new(),
+            violated: BTreeSet::new(),
         };
         for samples in plans {
             evidence.push(samples);
@@ -97,14 +102,15 @@ impl BuildEvidence {
         }
         let plan = &mut self.plans[position];
         plan.comparisons = comparisons(&plan.samples);
-        for (_, violation) in plan
+        let own = plan
             .samples
             .previous
             .iter()
-            .flat_map(BuildSample::violations)
-        {
+            .filter(|one| one.origin != SampleOrigin::Inherited);
+        for (found, violation) in own.flat_map(BuildSample::violations) {
             if !self.on_previous.iter().any(|one| one.covers(violation)) {
                 self.on_previous.push(violation.clone());
+                self.violated.insert(found.invariant.clone());
             }
         }
     }
@@ -114,22 +120,25 @@ impl BuildEvidence {
             let symptoms = self.plans[at].comparisons.len();
             let threshold = (self.total_plans.max(PLANS_MIN) * symptoms) as f64 / ERROR_BUDGET;
             for symptom in 0..symptoms {
-                let (plan, one) = (
-                    &self.plans[at].samples,
-                    &self.plans[at].comparisons[symptom],
-                );
-                if is_outdated(self, one) {
-                    let pooled = self.pooled(one);
-                    let decided = SymptomCase {
-                        one,
-                        plan,
-                        pooled,
-                        threshold,
-                    }
-                    .decide();
-                    let one = &mut self.plans[at].comparisons[symptom];
-                    (one.result, one.next) = decided;
+                if !is_outdated(self, &self.plans[at].comparisons[symptom]) {
+                    continue;
                 }
+                let pooled = self.pooled(&self.plans[at].comparisons[symptom]);
+                let PlanEvidence {
+                    samples: plan,
+                    comparisons,
+                } = &mut self.plans[at];
+                let one = &mut comparisons[symptom];
+                if let Some(violation) = &one.violation {
+                    one.is_old = self.on_previous.iter().any(|old| old.covers(violation));
+                }
+                (one.result, one.next) = SymptomCase {
+                    one,
+                    plan,
+                    pooled,
+                    threshold,
+                }
+                .decide();
             }
         }
     }
@@ -140,7 +149,7 @@ impl BuildEvidence {
             pooled.pairs.pool(other.pairs);
             pooled.is_deterministic |= one.violation.is_some()
                 && other.previous.is_always()
-                && other.previous.trials >= TRIALS_FOR_ALWAYS;
+                && other.previous.trials >= USUAL_LEAD;
         }
         let blank = |side| {
             self.plans
@@ -152,10 +161,10 @@ impl BuildEvidence {
         pooled.has_new_blank_trials = one.violation.is_none()
             && blank(BuildSide::Candidate) > 1
             && blank(BuildSide::Previous) == 0;
-        pooled.is_on_previous = match &one.violation {
-            Some(violation) => self.on_previous.iter().any(|old| old.covers(violation)),
-            None => one.previous.shown > 0,
-        };
+        pooled.may_be_old = one
+            .invariant
+            .as_ref()
+            .is_none_or(|id| self.violated.contains(id));
         pooled
     }
 }

@@ -44,18 +44,23 @@ impl PairEvidence {
     }
 }
 
-/// Returns how much better a large rise explains all trials than equal builds with a uniformly distributed rate do.
+/// Returns how much better the rate `raised` explains the candidate's trials than the previous release's rate does. That
+/// rate is estimated from all trials so far, starting with Jeffreys' prior.
 ///
-/// Unlike [`PairEvidence`], this uses unpaired trials and the occurrence that started the comparison. That makes it
-/// quick to react, but biased against the candidate, so it never confirms a regression.
-pub fn suspicion(candidate: &[u64], previous: &[u64]) -> f64 {
-    let (new, old) = (shown(candidate), shown(previous));
-    let trials = candidate.len() + previous.len();
-    let equal = -((trials + 1) as f64).ln() - ln_binomial(trials, new + old);
-    let rises = RISES[..2].iter().map(|(high, low)| {
-        likelihood(*high, new, candidate.len()) + likelihood(*low, old, previous.len())
+/// If the candidate's rate is `raised`, the result ever falls to `p` with probability at most `p`. The trials need not
+/// be paired, so this can clear a candidate, but never confirms a regression.
+pub fn suspicion(candidate: &[u64], previous: &[u64], raised: f64) -> f64 {
+    let (mut shown, mut trials) = (shown(previous) as f64 + 0.5, previous.len() as f64 + 1.0);
+    let ratios = candidate.iter().map(|extent| {
+        let rate = shown / trials;
+        trials += 1.0;
+        if *extent == 0 {
+            return (1.0 - raised) / (1.0 - rate);
+        }
+        shown += 1.0;
+        raised / rate
     });
-    (rises.fold(f64::NEG_INFINITY, f64::max) - equal).exp()
+    ratios.product()
 }
 
 /// Returns [`rank_odds`], discounted because the gate looks at them after every trial. Each doubling of the number of

@@ -1,35 +1,28 @@
 //! Decides the comparison of a symptom. The first rule that applies names the result and the next trial.
 //!
-//! A comparison blocks the release until the trials speak against a large regression. It stays open beyond that point,
-//! and gets more trials while there is time. Blocking on every open comparison would reject most builds of a store
-//! that has many intermittent bugs. [New harm](SymptomComparison::is_new_harm) is the exception, and always blocks.
+//! A symptom that the previous release has under any plan is old. It passes once the candidate's trials refute a large
+//! rise over this plan's own rate. Any other symptom is new, and passes only if it is rare and not harm.
 //!
-//! A new deterministic bug takes about seven trials per build. An old one takes one trial of the previous release, or
-//! three if the plan is not built in, has a race, or `rounds` is set.
+//! A new deterministic bug takes about seven trials per build. Without a record, an old one takes one trial of the
+//! previous release, or three if the plan is not built in, has a race, or `rounds` is set.
 
 use super::odds::PairEvidence;
 use super::samples::PlanSamples;
 use super::symptom::ComparisonResult::{PreExisting, Rare, Regression, Undecided, Waived};
-use super::symptom::NextStep::{Isolation, Pair, Previous};
-use super::symptom::{ComparisonResult, NextStep, SymptomComparison};
+use super::symptom::NextStep::{Candidate, Isolation, Pair, Previous};
+use super::symptom::{ComparisonResult, NextStep, SymptomComparison, USUAL_LEAD};
 
-/// Above this suspicion, a comparison blocks the release.
+/// Above this suspicion, the builds alternate, because only pairs of trials can confirm a regression.
 pub const SUSPECT: f64 = 8.0;
-/// The same limit for a symptom that the candidate has shown in every trial. Three equal pairs get below it.
-const SUSPECT_IF_ALWAYS: f64 = 0.15;
-/// Below this suspicion, a comparison is closed.
-const CLEARED: f64 = 0.05;
-/// A violation that the previous release has never shown blocks the release until both builds have run this many trials
-/// for each occurrence.
+/// A new violation is rare once both builds have run this many trials for each occurrence.
 const TRIALS_FOR_RARE: usize = 4;
-/// A symptom that the previous release has shown in all of this many trials cannot have become much more frequent.
-pub(super) const TRIALS_FOR_ALWAYS: usize = 3;
 
 /// What all plans together show about a symptom.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Pooled {
     pub pairs: PairEvidence,
-    pub is_on_previous: bool,
+    /// Whether the previous release has violated the same invariant, or host load can cause the violation.
+    pub may_be_old: bool,
     /// Whether the previous release has been shown to always have the violation under some plan.
     pub is_deterministic: bool,
     /// Whether the candidate has repeatedly failed to start without a known reason, and the previous release never.
@@ -48,21 +41,19 @@ pub(super) struct SymptomCase<'a> {
 impl SymptomCase<'_> {
     pub fn decide(&self) -> (ComparisonResult, Option<NextStep>) {
         let (one, pooled) = (self.one, self.pooled);
-        let passing = if pooled.is_on_previous {
-            PreExisting
-        } else {
-            Rare
-        };
+        let is_new = one.violation.is_some() && !one.is_old;
         let (result, next) = match () {
             () if self.may_be_load() => (Undecided, Some(Isolation)),
             () if self.is_worse() => (Regression, None),
-            () if self.is_unrefuted() && !one.previous.is_always() => (Undecided, Some(Pair)),
-            () if self.seems_wider() || self.is_unexplained() => (Undecided, Some(Pair)),
-            () if self.is_unrefuted() => (Undecided, Some(Previous)),
-            () if one.is_new_harm() || pooled.has_new_blank_trials => (Undecided, Some(Previous)),
-            () if self.is_settled() || one.suspicion <= CLEARED => (passing, None),
-            () if one.failure.is_some() => (Undecided, Some(Pair)),
-            () => (passing, Some(Pair)),
+            () if is_new && !self.is_rare() => (Undecided, Some(Pair)),
+            () if is_new && pooled.may_be_old && !one.is_harmful => (Rare, None),
+            () if is_new || pooled.has_new_blank_trials => (Undecided, Some(Previous)),
+            () if self.seems_wider() => (Undecided, Some(self.next_step())),
+            () if self.is_usual() || self.is_single_stop() || one.to_refute == 0 => {
+                (PreExisting, None)
+            }
+            () if one.previous.is_always() => (Undecided, Some(Previous)),
+            () => (Undecided, Some(self.next_step())),
         };
         if one.waiver.is_some() && result >= Undecided {
             // One trial of the previous release shows whether the waiver is needed at all.
@@ -73,8 +64,7 @@ impl SymptomCase<'_> {
 
     /// A new or worse symptom that host load can cause proves nothing until its plan has run alone.
     fn may_be_load(&self) -> bool {
-        self.one.may_be_load
-            && (self.is_worse() || !self.pooled.is_on_previous && !self.is_single_stop())
+        self.one.may_be_load && (self.is_worse() || !self.one.is_old && !self.is_single_stop())
     }
 
     /// A sequential test confirms that the symptom is more frequent, under this plan or pooled over all, or that its
@@ -86,40 +76,33 @@ impl SymptomCase<'_> {
             || self.one.wider.is_some_and(|odds| odds >= self.threshold)
     }
 
-    /// The trials don't speak against a large regression yet.
-    fn is_unrefuted(&self) -> bool {
-        let SymptomComparison {
-            candidate,
-            previous,
-            suspicion,
-            ..
-        } = *self.one;
-        !self.is_settled()
-            && (previous.trials == 0
-                || suspicion > SUSPECT
-                || candidate.is_always() && (candidate.trials < 2 || suspicion > SUSPECT_IF_ALWAYS))
+    fn is_rare(&self) -> bool {
+        let (candidate, previous) = (self.one.candidate, self.one.previous);
+        (self.one.repeats + 1).min(previous.trials) >= TRIALS_FOR_RARE * candidate.shown
     }
 
     /// The extents of an infrequent violation would take too long to compare.
     fn seems_wider(&self) -> bool {
-        self.one.wider.is_some() && 2 * self.one.candidate.shown > self.one.candidate.trials
+        self.one.wider.is_some() && self.one.candidate.leads_by(1)
     }
 
-    /// The previous release has never shown the violation, and it is not yet known to be rare.
-    fn is_unexplained(&self) -> bool {
-        let is_new = self.one.violation.is_some() && !self.pooled.is_on_previous;
-        is_new && self.one.depth() < TRIALS_FOR_RARE * self.one.candidate.shown
+    /// The symptom cannot have become much more frequent. One trial shows that, unless it may have won a race.
+    fn is_usual(&self) -> bool {
+        let previous = self.one.previous;
+        previous.leads_by(USUAL_LEAD)
+            || previous.is_always() && (self.plan.is_repeatable || self.pooled.is_deterministic)
     }
 
-    /// An old bug needs no confirmation, unless the candidate looks worse or a race could hide that it is.
-    fn is_settled(&self) -> bool {
-        let (candidate, previous) = (self.one.candidate, self.one.previous);
-        let is_no_worse = previous.shown > 0
-            && candidate.shown * previous.trials <= previous.shown * candidate.trials;
-        self.is_single_stop()
-            || is_no_worse && self.plan.is_repeatable
-            || previous.is_always()
-                && (self.pooled.is_deterministic || previous.trials >= TRIALS_FOR_ALWAYS)
+    /// The previous release runs only if the candidate looks worse, or if the symptom recurs and its old rate is unknown.
+    fn next_step(&self) -> NextStep {
+        let one = self.one;
+        let looks_worse = one.suspicion > SUSPECT || self.seems_wider() && one.repeats > 0;
+        let is_unknown = one.previous.trials <= one.repeats && one.candidate.shown > 1;
+        if looks_worse || is_unknown {
+            Pair
+        } else {
+            Candidate(one.to_refute.max(1))
+        }
     }
 
     fn is_single_stop(&self) -> bool {

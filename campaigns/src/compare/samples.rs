@@ -6,10 +6,11 @@ use std::fmt;
 use keyquake_findings::{FindingOccurrence, ViolationGroup};
 use keyquake_invariants::{Invariant, label};
 use keyquake_judge::Verdict;
-use keyquake_trials::TrialRecord;
 use keyquake_trials::situations::SituationCount;
+use keyquake_trials::{TrialRecord, clock};
 use serde::{Deserialize, Serialize};
 
+use crate::findings::known::KnownFindings;
 use crate::findings::waiver::Waiver;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,6 +57,30 @@ pub struct BuildSample {
     pub is_earlier: bool,
     /// Whether an earlier process ran the trial. It then does not use up one of this process's attempts.
     pub is_restored: bool,
+    /// Identifies the process that ran the trial. Only trials of one process had equal conditions.
+    pub process: u32,
+    pub origin: SampleOrigin,
+}
+
+/// Why a trial ran.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum SampleOrigin {
+    /// A gate or a campaign needed it.
+    #[default]
+    Planned,
+    /// It was to confirm a finding, and ended when that appeared. It proves nothing about anything else.
+    Confirmation,
+    /// It belongs to the record of the previous release.
+    Recorded,
+    /// It belongs to the record of an earlier build, whose bugs the previous release may have fixed.
+    Inherited,
+}
+
+impl SampleOrigin {
+    pub fn is_recorded(self) -> bool {
+        matches!(self, SampleOrigin::Recorded | SampleOrigin::Inherited)
+    }
 }
 
 /// What a trial left unchecked.
@@ -213,9 +238,10 @@ impl PlanSamples {
         }
     }
 
-    /// Returns the candidate's trials in this gate.
+    /// Returns the candidate's trials in this gate that were to run the entire plan.
     pub fn current(&self) -> impl DoubleEndedIterator<Item = &BuildSample> {
-        self.candidate.iter().filter(|sample| !sample.is_earlier)
+        let all = self.candidate.iter();
+        all.filter(|one| !one.is_earlier && one.origin == SampleOrigin::Planned)
     }
 
     /// Returns the number of the candidate's trials in this gate that left nothing unchecked.
@@ -245,7 +271,29 @@ impl PlanSamples {
         self.waivers.iter().find(|waiver| waiver.covers(finding))
     }
 
+    /// Returns the [current](Self::current) trials with only those findings that the previous release has shown under this
+    /// plan, or else that the user has `accepted`.
+    pub fn with_old_findings(&self, accepted: Option<&KnownFindings>) -> Vec<BuildSample> {
+        let is_shown = |violation: &ViolationGroup| {
+            let mut own = self
+                .previous
+                .iter()
+                .filter(|one| one.origin != SampleOrigin::Inherited);
+            own.any(|one| one.extent(violation) > 0)
+        };
+        let filtered = |sample: &BuildSample| {
+            let mut old = sample.clone();
+            old.occurrences.retain(|found| match accepted {
+                Some(known) => known.accepts(found, &sample.occurrences, clock::local().date()),
+                None => found.violations.iter().any(is_shown),
+            });
+            old
+        };
+        self.current().map(filtered).collect()
+    }
+
     pub fn has_run_alone(&self) -> bool {
-        self.current().any(|sample| !sample.was_concurrent)
+        let mut all = self.candidate.iter();
+        all.any(|one| !one.is_earlier && !one.was_concurrent)
     }
 }

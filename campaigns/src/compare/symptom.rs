@@ -1,11 +1,16 @@
 //! Counts how often each build showed a symptom under one plan. [`super::rules`] decides the result.
 
+use std::collections::BTreeSet;
+use std::fmt;
+
 use keyquake_findings::{FindingOccurrence, ViolationGroup};
 use serde::Serialize;
 
-use super::odds::{PairEvidence, sequential_rank_odds, suspicion};
+use super::odds::{PairEvidence, sequential_rank_odds, shown, suspicion};
 use super::preemption::ViolationStep;
-use super::samples::{BuildSample, BuildSide, EvidenceGapKind, PlanRole, PlanSamples, is_harm};
+use super::samples::{
+    BuildSample, BuildSide, EvidenceGapKind, PlanRole, PlanSamples, SampleOrigin, is_harm,
+};
 use crate::findings::waiver::Waiver;
 
 /// A comparison is abandoned after this many consecutive trials of one build that could not have shown the symptom.
@@ -13,6 +18,26 @@ const BLIND_TRIALS: usize = 4;
 /// A violation has become more widespread if its median extent has grown by this factor. The extent is the number of
 /// affected keys, writes or disk locations, or the duration of an outage.
 const WIDER_FACTOR: u64 = 3;
+/// A symptom is usual if the trials that show it outnumber the others by this many.
+pub const USUAL_LEAD: usize = 3;
+/// Harm is frequent if it occurs in one of this many trials.
+const FREQUENT_HARM: usize = 5;
+/// The rise that the gate looks for in old harm that is not frequent. Five clean trials refute it.
+const HALF: Rise = Rise {
+    rate: 0.5,
+    refuted: 0.045,
+};
+/// The rise that the gate looks for in any other old symptom. One or two clean trials refute it.
+const NEARLY_ALWAYS: Rise = Rise {
+    rate: 0.9,
+    refuted: 0.11,
+};
+
+/// A rate on the candidate, and the [`suspicion`] below which the trials refute it.
+struct Rise {
+    rate: f64,
+    refuted: f64,
+}
 
 /// How a symptom of the candidate compares with the previous release. The variants are ordered from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -30,6 +55,8 @@ pub enum ComparisonResult {
 /// The trial that advances a comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NextStep {
+    /// Trials of the candidate, of which this many may be enough.
+    Candidate(usize),
     /// A trial of the build that has had fewer.
     Pair,
     /// Like `Pair`, but the candidate must run alone.
@@ -47,7 +74,7 @@ pub struct Occurrences {
 }
 
 impl Occurrences {
-    fn of(trials: &[u64]) -> Occurrences {
+    pub fn of(trials: &[u64]) -> Occurrences {
         let mut extents: Vec<u64> = trials
             .iter()
             .copied()
@@ -64,6 +91,25 @@ impl Occurrences {
     pub fn is_always(self) -> bool {
         self.shown > 0 && self.shown == self.trials
     }
+
+    /// Returns whether the trials that show the symptom outnumber the others by `lead`.
+    pub fn leads_by(self, lead: usize) -> bool {
+        2 * self.shown >= self.trials + lead
+    }
+
+    /// Returns whether an old symptom is so frequent that a new bug with the same symptom can hide behind it.
+    pub fn is_frequent(self, is_harm: bool) -> bool {
+        self.leads_by(1) || is_harm && self.shown > 0 && FREQUENT_HARM * self.shown >= self.trials
+    }
+}
+
+impl fmt::Display for Occurrences {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.trials {
+            0 => f.write_str("–"),
+            trials => write!(f, "{} of {trials}", self.shown),
+        }
+    }
 }
 
 /// The comparison of one symptom under one plan.
@@ -71,17 +117,28 @@ impl Occurrences {
 pub struct SymptomComparison {
     /// The violation, or `None` if the symptom is that the plan does not complete.
     pub violation: Option<ViolationGroup>,
+    /// The ID of the violated invariant, unless host load can cause the symptom.
+    pub(super) invariant: Option<String>,
+    /// The ID of the finding, if a trial can end as soon as that appears.
+    pub awaited: Option<String>,
     /// Whether the symptom is data loss, exposure, a crash or a lasting outage.
     pub is_harmful: bool,
     pub waiver: Option<Waiver>,
     pub candidate: Occurrences,
     pub previous: Occurrences,
+    /// Whether the previous release has shown the symptom under any plan.
+    pub is_old: bool,
     /// The number of the candidate's trials since the first occurrence.
     pub repeats: usize,
+    /// How many of those this process has run, and how many trials of the previous release.
+    in_process: [usize; 2],
     pub(super) pairs: PairEvidence,
     /// See [`suspicion`].
     pub suspicion: f64,
-    /// If the candidate has affected far more data than the previous release, the odds against that happening by chance.
+    /// The number of clean trials that would refute a rise of the symptom's rate.
+    pub(super) to_refute: usize,
+    /// If the candidate has affected far more data than the previous release, the odds against that happening by chance
+    /// in the trials that can be paired.
     pub(super) wider: Option<f64>,
     /// Whether host load can cause the symptom, and the plan has not run in isolation yet.
     pub(super) may_be_load: bool,
@@ -109,15 +166,20 @@ pub fn comparisons(plan: &PlanSamples) -> Vec<SymptomComparison> {
                     && one.disruptions.contains_key(&found.signature.id())
         })
     };
-    let extent = |one: &BuildSample| (!is_explained(one)).then_some(u64::from(one.is_stopped()));
+    let extent = |one: &BuildSample| {
+        let counts = !is_explained(one) && one.origin != SampleOrigin::Confirmation;
+        counts.then_some(u64::from(one.is_stopped()))
+    };
     // A busy host stops a trial now and then, so a single one is only repeated.
     let stopped = plan.current().filter(|one| extent(one) == Some(1)).count();
     let must_complete = plan.role.must_complete() || plan.role == PlanRole::Superseded;
     if must_complete && (stopped > 1 || plan.current().any(BuildSample::is_blank)) {
-        all.extend(compare(plan, false, extent).map(|one| SymptomComparison {
-            may_be_load: !plan.has_run_alone(),
-            ..one
-        }));
+        all.extend(
+            compare(plan, false, false, extent).map(|one| SymptomComparison {
+                may_be_load: !plan.has_run_alone(),
+                ..one
+            }),
+        );
     }
     all
 }
@@ -129,8 +191,9 @@ fn of_violation(
 ) -> Option<SymptomComparison> {
     // If another bug always stops the plan, there are no complete trials to compare. Trials that a bug has stopped then
     // count as clean, provided that the violation can occur in such a trial.
-    let occurs_when_stopped =
-        (plan.candidate.iter()).any(|one| one.is_stopped() && one.extent(violation) > 0);
+    let occurs_when_stopped = (plan.candidate.iter()).any(|one| {
+        one.origin == SampleOrigin::Planned && one.is_stopped() && one.extent(violation) > 0
+    });
     let step = ViolationStep::of(plan, violation);
     let extent = |sample: &BuildSample| {
         let extent = sample.extent(violation);
@@ -138,7 +201,9 @@ fn of_violation(
             let has_run = match gap.kind {
                 EvidenceGapKind::NoVerdict => false,
                 EvidenceGapKind::Incomplete => {
-                    occurs_when_stopped && !sample.occurrences.is_empty()
+                    occurs_when_stopped
+                        && !sample.occurrences.is_empty()
+                        && sample.origin != SampleOrigin::Confirmation
                 }
                 EvidenceGapKind::Inconclusive => true,
             };
@@ -153,7 +218,12 @@ fn of_violation(
     };
     let is_harmful = findings().any(|found| is_harm(found, std::slice::from_ref(violation)));
     // The host may have been more or less busy during an earlier gate, but harm is never forgotten.
-    let compared = compare(plan, is_harmful || !occurrence.is_timing_related(), extent)?;
+    let compared = compare(
+        plan,
+        is_harmful,
+        is_harmful || !occurrence.is_timing_related(),
+        extent,
+    )?;
     let mut preempted = plan
         .previous
         .iter()
@@ -162,9 +232,14 @@ fn of_violation(
     let preemption = preempted
         .nth(BLIND_TRIALS - 1)
         .filter(|_| compared.previous.trials == 0);
+    // An outage must be watched to its end, and another violation can have the same ID.
+    let can_end_early = !occurrence.is_timing_related()
+        && (plan.candidate.iter())
+            .all(|one| one.origin == SampleOrigin::Planned || one.extent(violation) > 0);
     Some(SymptomComparison {
         violation: Some(violation.clone()),
-        is_harmful,
+        awaited: can_end_early.then(|| occurrence.signature.id()),
+        invariant: (!occurrence.is_timing_related()).then(|| occurrence.invariant.clone()),
         waiver: plan
             .waiver(occurrence)
             .filter(|_| findings().all(|found| plan.waiver(found).is_some()))
@@ -181,37 +256,83 @@ fn of_violation(
 /// shown the symptom.
 fn compare(
     plan: &PlanSamples,
+    is_harmful: bool,
     includes_earlier_gates: bool,
     extent: impl Fn(&BuildSample) -> Option<u64>,
 ) -> Option<SymptomComparison> {
+    type Trial<'a> = (&'a BuildSample, u64);
+    let extents = |trials: &[Trial<'_>], counts: &dyn Fn(&BuildSample) -> bool| {
+        Vec::from_iter(
+            trials
+                .iter()
+                .filter(|(one, _)| counts(one))
+                .map(|(_, extent)| *extent),
+        )
+    };
     let sides = [BuildSide::Candidate, BuildSide::Previous];
-    let counts = |sample: &&BuildSample| includes_earlier_gates || !sample.is_earlier;
-    let [new, old] =
-        sides.map(|side| Vec::from_iter(plan.of(side).iter().filter(counts).filter_map(&extent)));
-    // Exclude the first occurrence from the pairs. It started this comparison, so counting it would bias the test.
-    let repeats = &new[new.iter().position(|extent| *extent > 0)? + 1..];
+    let [new, mut old] = sides.map(|side| {
+        let counted = plan
+            .of(side)
+            .iter()
+            .filter(|one| includes_earlier_gates || !one.is_earlier);
+        Vec::from_iter(counted.filter_map(|one| Some((one, extent(one)?))))
+    });
+    // The previous release may have fixed an inherited bug, which must not excuse its return.
+    if shown(&extents(&old, &|one| one.origin != SampleOrigin::Inherited)) == 0 {
+        old.retain(|(_, extent)| *extent == 0);
+    }
+    // Exclude the first occurrence from the tests. It started this comparison, so counting it would bias them.
+    let repeats = &new[new.iter().position(|(_, extent)| *extent > 0)? + 1..];
+    let (mut pairs, mut paired) = (PairEvidence::default(), [Vec::new(), Vec::new()]);
+    for process in BTreeSet::from_iter(new.iter().map(|(one, _)| one.process)) {
+        let [new, repeats, old] =
+            [&new[..], repeats, &old].map(|all| extents(all, &|one| one.process == process));
+        pairs.pool(PairEvidence::of(&repeats, &old));
+        if !old.is_empty() {
+            paired[0].extend(new);
+            paired[1].extend(old);
+        }
+    }
+    let in_process = [repeats, &old].map(|all| extents(all, &|one| !one.is_restored).len());
+    let [new, repeats, mut old] = [&new[..], repeats, &old].map(|all| extents(all, &|_| true));
+    // An old bug can be more frequent on this host than on the one that recorded it.
+    if shown(&paired[1]) >= USUAL_LEAD {
+        old.clone_from(&paired[1]);
+    }
     let (candidate, previous) = (Occurrences::of(&new), Occurrences::of(&old));
-    let is_wider =
-        previous.shown > 0 && candidate.median_extent >= WIDER_FACTOR * previous.median_extent;
+    let rise = if is_harmful && !previous.is_frequent(true) {
+        HALF
+    } else {
+        NEARLY_ALWAYS
+    };
+    let suspicion = suspicion(&repeats, &old, rise.rate);
+    let is_wider = previous.shown > 0
+        && candidate.median_extent >= WIDER_FACTOR * previous.median_extent
+        && sequential_rank_odds(&new, &old).is_some();
     let failure = sides.into_iter().find_map(|side| {
         let last: &[BuildSample; BLIND_TRIALS] = plan.of(side).last_chunk()?;
         let reason = &last[BLIND_TRIALS - 1].gap.as_ref()?.reason;
-        let is_blind = last
-            .iter()
-            .all(|one| !one.is_restored && extent(one).is_none());
+        let is_blind = last.iter().all(|one| {
+            !one.is_restored && one.origin == SampleOrigin::Planned && extent(one).is_none()
+        });
         is_blind
             .then(|| format!("The {side} was inconclusive {BLIND_TRIALS} times in a row: {reason}"))
     });
     Some(SymptomComparison {
         violation: None,
-        is_harmful: false,
+        invariant: None,
+        awaited: None,
+        is_harmful,
         waiver: None,
         candidate,
         previous,
+        is_old: previous.shown > 0,
         repeats: repeats.len(),
-        pairs: PairEvidence::of(repeats, &old),
-        suspicion: suspicion(&new, &old),
-        wider: is_wider.then(|| sequential_rank_odds(&new, &old)).flatten(),
+        in_process,
+        pairs,
+        suspicion,
+        to_refute: (rise.refuted / suspicion).log(1.0 - rise.rate).ceil() as usize,
+        wider: is_wider.then(|| sequential_rank_odds(&paired[0], &paired[1]).unwrap_or_default()),
         may_be_load: false,
         failure,
         result: ComparisonResult::Undecided,
@@ -220,24 +341,24 @@ fn compare(
 }
 
 impl SymptomComparison {
-    /// Returns whether this is harm that the previous release has not shown under the same plan. Only a waiver lets it pass.
+    /// Returns whether this is harm that the previous release has not shown. Only a waiver lets it pass.
     pub fn is_new_harm(&self) -> bool {
-        self.is_harmful && self.previous.shown == 0
+        self.is_harmful && !self.is_old
+    }
+
+    /// Returns whether most trials of the candidate show the symptom, and none of the previous release.
+    pub fn is_obvious(&self) -> bool {
+        self.previous.shown == 0 && self.candidate.leads_by(1)
     }
 
     /// Returns the build that is missing from the next pair, given the running trials of each. The builds alternate, so
     /// that both see the same host load.
     pub fn unpaired_side(&self, [candidate, previous]: [usize; 2]) -> BuildSide {
-        if self.previous.trials + previous <= self.repeats + candidate {
+        if self.in_process[1] + previous <= self.in_process[0] + candidate {
             BuildSide::Previous
         } else {
             BuildSide::Candidate
         }
-    }
-
-    /// Returns the number of trials that both builds have run since the symptom appeared.
-    pub fn depth(&self) -> usize {
-        (self.repeats + 1).min(self.previous.trials)
     }
 
     /// Returns whether this symptom may be the cause of another under the same plan. Workloads use separate keys.

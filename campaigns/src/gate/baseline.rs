@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::log::GateTrial;
 use super::speed::Speed;
-use super::suite::PlanForm;
+use super::suite::{FINAL_RESTART, PlanForm};
 
 const FORMAT: u32 = 1;
 
@@ -54,8 +54,16 @@ impl Baseline {
     }
 
     fn is_of_other_form(&self, result: &GateTrial) -> bool {
+        let steps = |form: Option<&PlanForm>| {
+            PlanForm::from_iter(
+                form.into_iter()
+                    .flatten()
+                    .filter(|one| one.step != FINAL_RESTART)
+                    .cloned(),
+            )
+        };
         self.plans.contains_key(&result.name)
-            && self.forms.get(&result.name) != result.form.as_ref()
+            && steps(self.forms.get(&result.name)) != steps(result.form.as_ref())
     }
 
     /// Returns whether the baseline for the plan of `result` was measured on different hardware.
@@ -88,11 +96,6 @@ impl Baseline {
         ]
         .into_iter()
         .flatten()
-    }
-
-    pub fn is_slower(&self, result: &GateTrial, factor: f64) -> bool {
-        let pair = self.before(result).zip(result.speed.as_ref());
-        pair.is_some_and(|(before, now)| now.slower_than(before, factor).is_some())
     }
 
     pub fn read(path: &Path) -> anyhow::Result<Baseline> {

@@ -1,8 +1,15 @@
 //! Something that the store has, and that a gate did not test.
 
+use keyquake_findings::{FindingOccurrence, ViolationGroup};
+use keyquake_invariants::label;
 use serde::{Deserialize, Serialize};
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+use super::strength::FormChoice;
+use super::suite::PlanForms;
+use crate::compare::samples::{BuildSample, is_harm};
+use crate::compare::symptom::Occurrences;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlindSpot {
     pub plan: String,
     pub what: String,
@@ -12,7 +19,13 @@ pub struct BlindSpot {
     /// The ID of the old finding that causes the blind spot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub finding: Option<String>,
+    /// The title of that finding.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub title: Option<String>,
     pub reason: String,
+    /// Whether a guarantee of the encryption is not tested.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_encryption: bool,
 }
 
 impl BlindSpot {
@@ -20,24 +33,66 @@ impl BlindSpot {
         BlindSpot {
             plan: plan.to_owned(),
             what: what.to_owned(),
-            workloads: Vec::new(),
-            finding: None,
             reason: reason.to_owned(),
+            ..BlindSpot::default()
         }
     }
 
     /// Creates the blind spot of a finding. `owner` starts the reason, as in "both builds have".
-    pub fn of_finding(
-        plan: &str,
-        what: &str,
-        owner: &str,
-        (id, title): (String, String),
-    ) -> BlindSpot {
-        let reason = format!("{owner} {id}: {title}");
+    pub fn of_finding(plan: &str, what: &str, owner: &str, found: &FindingOccurrence) -> BlindSpot {
+        let id = found.signature.id();
+        let reason = format!("{owner} {id}: {}", found.title);
         BlindSpot {
             finding: Some(id),
+            title: Some(found.title.clone()),
+            is_encryption: found.invariant.starts_with("ENC-"),
             ..BlindSpot::new(plan, what, &reason)
         }
+    }
+
+    /// Returns what a weaker form omits.
+    pub fn of_form(
+        plan: &str,
+        forms: &PlanForms,
+        choice: &FormChoice,
+        owner: &str,
+    ) -> Vec<BlindSpot> {
+        let spots = choice.causes.iter().filter_map(|(weakening, obstacle)| {
+            let step = forms
+                .steps()
+                .iter()
+                .find(|step| step.name == weakening.step)?;
+            let mut spot = BlindSpot::of_finding(plan, &step.omits, owner, &obstacle.finding);
+            spot.workloads.extend(weakening.workload.clone());
+            spot.is_encryption |= step.lowers_encryption();
+            Some(spot)
+        });
+        spots.collect()
+    }
+
+    /// Returns the symptoms that are [frequent](Occurrences::is_frequent) in trials that have only old findings.
+    pub fn of_frequent(plan: &str, trials: &[BuildSample], owner: &str) -> Vec<BlindSpot> {
+        let (mut all, mut seen) = (Vec::new(), Vec::<&ViolationGroup>::new());
+        for (found, violation) in trials.iter().flat_map(BuildSample::violations) {
+            if seen.iter().any(|one| one.is_same_symptom(violation)) {
+                continue;
+            }
+            seen.push(violation);
+            let checked = trials
+                .iter()
+                .filter(|one| one.gap.is_none() || one.extent(violation) > 0);
+            let extents = Vec::from_iter(checked.map(|one| one.extent(violation)));
+            if Occurrences::of(&extents)
+                .is_frequent(is_harm(found, std::slice::from_ref(violation)))
+            {
+                let what = format!("Similar violations of {}", label(&found.invariant));
+                all.push(BlindSpot {
+                    workloads: Vec::from_iter(violation.workload.clone()),
+                    ..BlindSpot::of_finding(plan, &what, owner, found)
+                });
+            }
+        }
+        all
     }
 
     pub fn subject(&self) -> String {

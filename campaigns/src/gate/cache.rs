@@ -21,7 +21,7 @@ use super::log::{GateTrial, TrialSource, digest};
 use crate::compare::samples::BuildSide;
 
 /// The directory of the cache, within the results directory.
-const DIRECTORY: &str = ".gate-cache";
+pub(super) const DIRECTORY: &str = ".gate-cache";
 
 pub struct GateCache {
     directory: PathBuf,
@@ -121,12 +121,12 @@ impl GateCache {
     }
 }
 
-fn key(parts: &[&str]) -> String {
+pub(super) fn key(parts: &[&str]) -> String {
     format!("{:016x}", stable_hash(parts.join("\0").as_bytes()))
 }
 
 /// Reads a file of the cache. Damage only causes a warning, because the trials can be rerun.
-fn read<T: DeserializeOwned>(path: &Path) -> Option<T> {
+pub(super) fn read<T: DeserializeOwned>(path: &Path) -> Option<T> {
     match fs::read(path).and_then(|bytes| serde_json::from_slice(&bytes).map_err(io::Error::other))
     {
         Ok(value) => Some(value),
@@ -141,7 +141,7 @@ fn read<T: DeserializeOwned>(path: &Path) -> Option<T> {
     }
 }
 
-fn write(path: &Path, value: &impl Serialize) {
+pub(super) fn write(path: &Path, value: &impl Serialize) {
     let write = || {
         let temporary = path.with_extension("part");
         fs::create_dir_all(path.with_file_name(""))?;

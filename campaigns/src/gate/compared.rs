@@ -9,7 +9,7 @@ use keyquake_trials::clock;
 use serde::Serialize;
 
 use crate::compare::evidence::BuildEvidence;
-use crate::compare::samples::PlanSamples;
+use crate::compare::samples::{BuildSample, PlanSamples};
 use crate::compare::symptom::{ComparisonResult, Occurrences, SymptomComparison};
 use crate::findings::damage::Damage;
 use crate::findings::known::KnownFindings;
@@ -37,6 +37,9 @@ pub struct ComparedFinding {
     /// The waiver, if it decides the result.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub waiver: Option<Waiver>,
+    /// Whether the previous release has a finding with this ID, although possibly with other symptoms.
+    #[serde(skip)]
+    pub has_old_id: bool,
     /// Whether the gate ended while more trials could still have changed the result.
     pub is_cut_short: bool,
     pub plan: String,
@@ -67,20 +70,29 @@ pub fn compared(evidence: &BuildEvidence, known: &KnownFindings) -> Vec<Compared
             ));
         }
     }
+    // Each finding is listed once. An accepted occurrence must not hide one that blocks the release.
     all.sort_by_key(|one| {
-        let evidence = Reverse((one.is_cut_short, one.previous.trials));
+        let is_excused =
+            one.is_accepted && !one.is_new_harm && one.result != ComparisonResult::Regression;
         (
+            is_excused,
             Reverse(one.result),
             one.severity,
-            one.is_accepted,
             !one.is_new_harm,
-            evidence,
+            Reverse(one.previous.trials),
         )
     });
-    // Deduplicate accepted and unaccepted occurrences separately, so that an accepted one never hides an unaccepted
-    // one.
     let mut seen = BTreeSet::new();
-    all.retain(|one| seen.insert((one.id.clone(), one.is_accepted && !one.is_new_harm)));
+    all.retain(|one| seen.insert(one.id.clone()));
+    let previous = evidence
+        .plans()
+        .iter()
+        .flat_map(|plan| &plan.samples.previous);
+    let old_ids = BTreeSet::from_iter(
+        previous
+            .flat_map(BuildSample::violations)
+            .map(|(found, _)| found.signature.id()),
+    );
     for one in &mut all {
         let samples = evidence
             .plans()
@@ -88,6 +100,7 @@ pub fn compared(evidence: &BuildEvidence, known: &KnownFindings) -> Vec<Compared
             .flat_map(|plan| &plan.samples.candidate);
         let occurrences = samples.flat_map(|sample| &sample.occurrences);
         let own = occurrences.filter(|found| found.has_current_id(&one.id));
+        one.has_old_id = old_ids.contains(&one.id);
         one.damage = own.map(Damage::of).max();
     }
     all
@@ -146,6 +159,7 @@ impl ComparedFinding {
             is_accepted,
             is_new_harm: one.is_new_harm(),
             damage: None,
+            has_old_id: false,
             is_lasting: violation.is_fatal && occurrence.is_timing_related(),
             waiver: one
                 .waiver

@@ -77,7 +77,7 @@ pub fn decide(work: &GateWork, mut scope: GateScope, known: &KnownFindings) -> G
         .any(|one| one.kind.verdict() == Verdict::Violated);
     let (plans, of_plans) = plans::lines(work, &evidence, &scope, has_violation);
     problems.extend(of_plans);
-    problems.extend(performance(outline, done));
+    problems.extend(performance(work, done));
     if outline.role(RANDOM) == PlanRole::Random {
         let text = "no random trial covered this value; increase `random`, or remove the value from the gate file";
         let untried = work.untried.all().map(ToString::to_string);
@@ -112,11 +112,17 @@ pub fn decide(work: &GateWork, mut scope: GateScope, known: &KnownFindings) -> G
         accepted: findings.accepted_of(&result.trial.id),
         took_s: result.trial.phases.values().sum::<u64>() as f64 / 1e3,
         speed: result.speed,
-        before: outline.baseline.before(result).copied(),
+        before: work.reference_speed(result),
         machine: result.trial.machine.clone(),
         was_starved: result.trial.was_starved,
-        is_other_machine: outline.baseline.is_from_other_host(result),
+        is_other_machine: work.reference_speed(result).is_none()
+            && outline.baseline.is_from_other_host(result),
     };
+    let is_measured = |name: &String| {
+        done.iter()
+            .any(|one| one.name == *name && work.reference_speed(one).is_some())
+    };
+    let unmeasured = Vec::from_iter(done.iter().copied().filter(|one| !is_measured(&one.name)));
     GateReport {
         verdict,
         tested: scope.tested,
@@ -129,6 +135,7 @@ pub fn decide(work: &GateWork, mut scope: GateScope, known: &KnownFindings) -> G
             .iter()
             .flat_map(|one| one.trial.builds.iter().cloned())
             .collect(),
+        record: work.record.as_ref().map(|record| record.summary.clone()),
         problems,
         blind_spots: blind_spots::collect(work, &evidence, &plans, known),
         plans,
@@ -137,7 +144,7 @@ pub fn decide(work: &GateWork, mut scope: GateScope, known: &KnownFindings) -> G
         warnings: findings
             .warning()
             .into_iter()
-            .chain(outline.baseline.warnings(done))
+            .chain(outline.baseline.warnings(&unmeasured))
             .collect(),
         accepted_because: findings.accepted,
         compared,
@@ -161,8 +168,7 @@ fn compared_problem(
         ComparisonResult::Undecided if finding.is_new_harm => {
             let next = finding.failure.as_deref().unwrap_or(advice);
             let details = format!(
-                "Observed: {}. This blocks the release until the previous release shows it under the same plan, or you \
-                 waive it. {next}",
+                "Observed: {}. This blocks the release until the previous release shows it, or you waive it. {next}",
                 finding.observed
             );
             (ProblemKind::Undecided, "Undecided", details)
@@ -189,8 +195,8 @@ fn compared_problem(
 }
 
 /// Compares the best performance under each plan with the baseline.
-fn performance(outline: &GateOutline, done: &[&GateTrial]) -> Vec<Problem> {
-    let baseline = &outline.baseline;
+fn performance(work: &GateWork, done: &[&GateTrial]) -> Vec<Problem> {
+    let (outline, baseline) = (&work.outline, &work.outline.baseline);
     let dropped = baseline
         .plans
         .keys()
@@ -200,15 +206,34 @@ fn performance(outline: &GateOutline, done: &[&GateTrial]) -> Vec<Problem> {
                 "the plan is in the baseline of the last release, but missing from the gate file";
             Problem::new(ProblemKind::Missing, name, text, None)
         });
-    let slower = baseline.plans.iter().filter_map(|(name, before)| {
-        let results = done
+    let slower = baseline.plans.keys().filter_map(|name| {
+        let own = done
             .iter()
-            .filter(|one| one.name == *name && baseline.before(one).is_some());
-        let run = &results.clone().next_back()?.trial.id;
+            .filter(|one| one.name == *name && !work.is_superseded(name, &one.plan));
+        let Some((last, before)) = own
+            .clone()
+            .rev()
+            .find_map(|one| Some((one, work.reference_speed(one)?)))
+        else {
+            let text =
+                "the baseline does not apply, and the previous release has not run this plan";
+            let problem = Problem {
+                needs_time: true,
+                ..Problem::new(ProblemKind::Inconclusive, name, text, None)
+            };
+            return own
+                .clone()
+                .any(|one| work.needs_reference(one))
+                .then_some(problem);
+        };
+        let (run, results) = (
+            &last.trial.id,
+            own.filter(|one| work.reference_speed(one).is_some()),
+        );
         let (kind, text) = match results.filter_map(|one| one.speed).reduce(Speed::best) {
             Some(now) => (
                 ProblemKind::Slower,
-                now.slower_than(before, outline.slower)?,
+                now.slower_than(&before, outline.slower)?,
             ),
             None => (
                 ProblemKind::Inconclusive,

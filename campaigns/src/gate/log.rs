@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::speed::Speed;
 use super::suite::PlanForm;
-use crate::compare::samples::{BuildSample, BuildSide, has_harm};
+use crate::compare::samples::{BuildSample, BuildSide, SampleOrigin, has_harm};
 
 /// The name shared by all random trials.
 pub const RANDOM: &str = "random";
@@ -38,6 +38,11 @@ pub struct GateTrial {
     /// See [`BuildSample::is_restored`].
     #[serde(skip)]
     pub is_restored: bool,
+    /// See [`BuildSample::process`].
+    #[serde(default)]
+    pub process: u32,
+    #[serde(default)]
+    pub origin: SampleOrigin,
 }
 
 /// Where a trial of another process comes from.
@@ -65,6 +70,8 @@ impl GateTrial {
             is_replaced: false,
             is_earlier: false,
             is_restored: false,
+            process: 0,
+            origin: SampleOrigin::Planned,
         }
     }
 
@@ -72,6 +79,8 @@ impl GateTrial {
         BuildSample {
             is_earlier: self.is_earlier,
             is_restored: self.is_restored,
+            process: self.process,
+            origin: self.origin,
             ..BuildSample::of(&self.trial)
         }
     }

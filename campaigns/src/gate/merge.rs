@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use keyquake_judge::Verdict;
 use keyquake_runner::with_causes;
 use keyquake_trials::progress::warn;
 use keyquake_trials::work_dir::WorkDir;
@@ -16,7 +17,7 @@ use crate::compare::samples::BuildSide;
 use crate::findings::known::KnownFindings;
 use crate::share::fetch::fetch_run;
 use crate::share::planned::{PlannedShards, mixed_builds, read_job};
-use crate::share::session::ShardWork;
+use crate::share::session::{ShardSession, ShardWork};
 use crate::share::store::ShareStore;
 
 /// Returns the report of a job, and downloads the runs that it links to into `results`.
@@ -36,8 +37,25 @@ pub fn merge(
         )
     });
     let report = merged_report(&found.sessions, damaged.collect(), known);
+    fetch_runs(share_store, &found.sessions, results)?;
+    if report.verdict == Verdict::Valid {
+        PlannedShards::of(&found.sessions)
+            .job
+            .latest()
+            .work
+            .carry_over_record(results);
+    }
+    Ok(report)
+}
+
+/// Downloads the runs of these sessions into `results`.
+pub(super) fn fetch_runs<W: ShardWork>(
+    share_store: &ShareStore,
+    sessions: &[ShardSession<W>],
+    results: &Path,
+) -> anyhow::Result<()> {
     let work_dir = WorkDir::open(results, ".gate", "gate or merge")?;
-    for session in &found.sessions {
+    for session in sessions {
         for id in session.work.runs() {
             let object = |part| session.run_object(part, id);
             // A failed download does not affect the verdict, because the shard's status already includes the trial's
@@ -48,7 +66,7 @@ pub fn merge(
         }
     }
     work_dir.end();
-    Ok(report)
+    Ok(())
 }
 
 /// Builds the report of a job from `sessions`, which has one record per shard process, oldest first. The plans and
@@ -78,6 +96,7 @@ pub(super) fn merged_report(
             .collect(),
         plans: last.iter().flat_map(|one| one.work.plans.clone()).collect(),
         log: last.iter().flat_map(|one| one.work.log.clone()).collect(),
+        record: job.latest().work.record.clone(),
         ..GateWork::default()
     };
     for session in sessions {

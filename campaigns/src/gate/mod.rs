@@ -5,6 +5,8 @@
 //! the log how the builds [compare](crate::compare), which gives the [`status`] of each plan. [`decision`] turns that
 //! into the [`report`], which [`page`] and [`ci_output`] render.
 //!
+//! The [`record`] of the previous release tells which bugs are old, and how frequent they are.
+//!
 //! A built-in plan has several forms. `strength` chooses one, and what it omits is a [`blind_spot`].
 //!
 //! A gate can be sharded across hosts. [`parts`] assigns plans to shards, each shard uploads its results as a
@@ -18,6 +20,7 @@ pub mod cache;
 pub mod ci_output;
 pub mod compared;
 pub mod decision;
+mod examine;
 mod findings;
 pub mod identity;
 mod kms;
@@ -27,6 +30,7 @@ pub mod page;
 pub mod parts;
 pub mod plans;
 pub mod queue;
+pub mod record;
 pub mod report;
 pub mod retention;
 pub mod schedule;

@@ -1,6 +1,7 @@
 //! Renders a gate's report as Markdown and HTML: the builds, the decision, what blocks the release, the other
 //! findings, and finally the plans.
 
+pub(super) mod blind_spots;
 mod tables;
 
 use std::collections::BTreeSet;
@@ -180,7 +181,7 @@ fn summary(report: &GateReport) -> Vec<String> {
         missed(0.1)
     );
     if !report.compared.is_empty() {
-        limits += " Under the plans that it repeats, the gate also looks for an old bug's rise from 30% to 90% of trials.";
+        limits += " For an old bug that appears, the gate looks for a rise to 90% of trials, or to half if it is infrequent harm.";
     }
     vec![
         reason,
@@ -188,12 +189,57 @@ fn summary(report: &GateReport) -> Vec<String> {
     ]
 }
 
+/// Returns a paragraph on the record that the gate has used.
+fn record(report: &GateReport) -> Option<String> {
+    let Some(record) = &report.record else {
+        let advice = "The previous release has no record. With one from `keyquake gate --record`, gates are faster, and \
+                      recognize more old bugs.";
+        return (report.tested.previous.is_some() && !report.compared.is_empty())
+            .then(|| advice.to_owned());
+    };
+    let owner = if record.is_inherited {
+        format!(
+            "The previous release has inherited the record of {}, with",
+            record.build
+        )
+    } else {
+        "The record of the previous release has".to_owned()
+    };
+    let mut text = format!(
+        "{owner} {} up to {}.",
+        counted(record.trials, "trial"),
+        record.updated.strftime("%Y-%m-%d")
+    );
+    if !record.undecided.is_empty() {
+        text += &format!(
+            " It has too few for {}.",
+            counted(record.undecided.len(), "plan")
+        );
+    }
+    if let Some(changes) = &record.changes {
+        let list = |ids: &[String]| {
+            if ids.is_empty() {
+                "none".to_owned()
+            } else {
+                ids.join(", ")
+            }
+        };
+        text += &format!(
+            " New causes of blind spots since the record of {}: {}. No longer a cause: {}.",
+            changes.since,
+            list(&changes.new),
+            list(&changes.gone)
+        );
+    }
+    Some(text)
+}
+
 pub fn markdown(report: &GateReport) -> String {
     let mut text = format!("# {}: {}\n\n", report.verdict, headline(report));
     for (label, build) in builds(report) {
         text += &format!("- {label}: {}\n", inline(&build));
     }
-    for paragraph in summary(report) {
+    for paragraph in summary(report).into_iter().chain(record(report)) {
         text += &format!("\n{paragraph}\n");
     }
     for (label, problem) in sections(report) {
@@ -224,12 +270,15 @@ fn html(results: &Path, report: &GateReport) -> String {
     let lines = html! {
         p { strong { (headline) } }
         @for (label, build) in builds(report) { p class="wrap" { (label) ": " (build) } }
-        @for paragraph in summary(report) { p { (paragraph) } }
+        @for paragraph in summary(report).into_iter().chain(record(report)) { p { (paragraph) } }
         p class="wrap" { (report.ended.strftime("%Y-%m-%d %H:%M UTC")) ": " code { (report.command) } }
     };
     let has_report = |run: &str| results.join(run).join("report.html").is_file();
     let mut tables = Vec::from(tables::overview(report));
-    tables.push(tables::trials(report));
+    tables.extend([
+        blind_spots::by_plan(&report.blind_spots),
+        tables::trials(report),
+    ]);
     for section in &mut tables {
         section.unlink(has_report);
     }
@@ -305,26 +354,49 @@ pub fn clear(results: &Path) -> anyhow::Result<()> {
 /// Writes the reports to the results directory, and returns the path of the HTML page. Under GitHub Actions, also
 /// writes the step summary and annotations.
 pub fn write(results: &Path, report: &GateReport) -> anyhow::Result<PathBuf> {
-    let dir = &results.join(REPORT_DIR);
-    for (name, text) in [
-        ("gate.html", html(results, report)),
-        ("gate.md", markdown(report)),
-        ("junit.xml", junit(report)),
-        (BLOCKING_RUNS, blocking_runs(results, report)),
-    ] {
-        let path = dir.join(name);
-        let written = fs::create_dir_all(dir).and_then(|()| fs::write(&path, text));
-        written.with_context(|| format!("failed to write {}", path.display()))?;
-    }
     if std::env::var_os("GITHUB_ACTIONS").is_some() {
         for problem in &report.problems {
             annotate(&problem.name, &problem.text);
         }
     }
+    let others = [
+        ("junit.xml", junit(report)),
+        (BLOCKING_RUNS, blocking_runs(results, report)),
+    ];
+    write_files(
+        results,
+        "gate",
+        html(results, report),
+        markdown(report),
+        others,
+    )
+}
+
+/// Writes a page as `name.html`, as `name.md` and as the step summary, and returns the path of the first.
+pub(super) fn write_files<const N: usize>(
+    results: &Path,
+    name: &str,
+    html: String,
+    markdown: String,
+    others: [(&str, String); N],
+) -> anyhow::Result<PathBuf> {
+    let dir = &results.join(REPORT_DIR);
+    let page = dir.join(name).with_extension("html");
+    let others = others.map(|(name, text)| (dir.join(name), text));
+    for (path, text) in [
+        (page.clone(), html),
+        (page.with_extension("md"), markdown.clone()),
+    ]
+    .into_iter()
+    .chain(others)
+    {
+        let written = fs::create_dir_all(dir).and_then(|()| fs::write(&path, text));
+        written.with_context(|| format!("failed to write {}", path.display()))?;
+    }
     if let Some(path) = std::env::var_os("GITHUB_STEP_SUMMARY") {
         let summary = OpenOptions::new().append(true).create(true).open(&path);
-        let written = summary.and_then(|mut file| file.write_all(markdown(report).as_bytes()));
+        let written = summary.and_then(|mut file| file.write_all(markdown.as_bytes()));
         written.with_context(|| format!("failed to write {}", Path::new(&path).display()))?;
     }
-    Ok(dir.join("gate.html"))
+    Ok(page)
 }

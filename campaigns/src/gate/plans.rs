@@ -13,9 +13,12 @@ use keyquake_trials::plan_features::features;
 use keyquake_trials::progress::warn;
 use keyquake_trials::{Coverage, Shard};
 
+use super::blind_spot::BlindSpot;
 use super::builds::GateBuilds;
 use super::kms;
-use super::log::RANDOM;
+use super::log::{RANDOM, form_digest};
+use super::session::ChosenPlan;
+use super::strength::FormChoice;
 use super::suite::{OmittedPlan, PlanForm, PlanForms, Suite, SuiteOptions, suite};
 use crate::campaign::chooser::{Chooser, GeneratedPlan};
 use crate::campaign::file::{CampaignFile, SuiteSelection};
@@ -36,6 +39,8 @@ pub struct GatePlan {
     pub question: Option<String>,
     /// The forms of a built-in plan.
     pub forms: Option<Arc<PlanForms>>,
+    /// The form that the record of the previous release has decided.
+    pub recorded: Option<FormChoice>,
     /// See [`PlanSamples::is_repeatable`](crate::compare::samples::PlanSamples::is_repeatable).
     pub is_repeatable: bool,
     /// The faults and settings from the gate file that a random plan was generated from.
@@ -52,6 +57,7 @@ impl GatePlan {
             plan,
             question,
             forms: None,
+            recorded: None,
             is_repeatable: false,
             named,
             spares,
@@ -80,6 +86,28 @@ impl GatePlan {
             Some(forms) if !form.is_empty() => forms.plan(form),
             _ => Ok(self.plan.clone()),
         }
+    }
+
+    /// Describes the plan in a form. `owner` has the findings that have weakened it.
+    pub(super) fn chosen(
+        &self,
+        choice: &FormChoice,
+        owner: &str,
+        builds_differ: bool,
+    ) -> anyhow::Result<ChosenPlan> {
+        let plan = self.in_form(&choice.form)?;
+        let mut chosen = ChosenPlan {
+            name: self.name.clone(),
+            plan: form_digest(&plan, &choice.form)?,
+            is_repeatable: self.is_repeatable,
+            ..ChosenPlan::default()
+        };
+        if let Some(forms) = &self.forms {
+            chosen.situations = forms.situations(&choice.form, &plan, builds_differ);
+            chosen.blind_spots = BlindSpot::of_form(&self.name, forms, choice, owner);
+            chosen.is_about_encryption = forms.is_about_encryption();
+        }
+        Ok(chosen)
     }
 
     pub fn with_spares(&self) -> impl Iterator<Item = &Plan> {

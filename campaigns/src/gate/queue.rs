@@ -3,42 +3,42 @@
 mod forms;
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::path::Path;
 use std::time::Instant;
 
 use keyquake_check::History;
-use keyquake_findings::FindingOccurrence;
-use keyquake_judge::Verdict;
 use keyquake_plan::Programs;
 use keyquake_runner::StartFailure;
 use keyquake_trials::engine::{FinishedTrial, NextTrial, Trial, TrialQueue};
-use keyquake_trials::examine::{ExaminedTrial, examine};
+use keyquake_trials::examine::ExaminedTrial;
 use keyquake_trials::progress::print_timestamped;
 use keyquake_trials::work_dir::{discard, keep};
-use keyquake_trials::{
-    JobShard, StartupExit, TrialNote, TrialOrigin, TrialRecord, clock, may_be_load_induced,
-};
+use keyquake_trials::{JobShard, TrialNote, TrialOrigin, TrialRecord, clock, may_be_load_induced};
 
-use super::assess::assess;
-use super::builds::{GateBuilds, GateIdentities, is_previous};
+use super::assess::{assess, open_findings};
+use super::builds::{GateBuilds, GateIdentities};
 use super::cache::GateCache;
 use super::compared::compared;
+use super::examine::{examine, outcome};
 use super::kms;
-use super::log::{GateTrial, RANDOM, TrialSource, digest};
+use super::log::{GateTrial, RANDOM, TrialSource};
 use super::plans::GatePlan;
 use super::retention::GateRetention;
 use super::schedule::{
-    GateSchedule, OPTIONAL_SHARE, PlanSlot, SUITE_OPTIONAL_SHARE, ScheduledTrial,
+    GateSchedule, OPTIONAL_SHARE, PlanSlot, ROUNDS_WITH_RECORD, SUITE_OPTIONAL_SHARE,
+    ScheduledTrial,
 };
-use super::session::{ChosenPlan, GateWork};
+use super::session::GateWork;
 use super::speed::Speed;
 use super::stage::{StageCheck, checks_stage};
 use super::status::{PlanStatus, status};
+use super::strength::FormChoice;
 use super::suite::PlanForm;
 use crate::campaign::file::CampaignFile;
 use crate::campaign::nightly::TRIAL_OVERHEAD;
 use crate::compare::evidence::{BuildEvidence, PlanEvidence};
-use crate::compare::samples::{BuildSide, PlanRole, has_harm};
+use crate::compare::samples::{BuildSide, PlanRole, SampleOrigin, has_harm};
 use crate::compare::symptom::ComparisonResult;
 use crate::findings::known::{KnownFile, KnownFindings};
 use crate::share::uploads::Uploads;
@@ -68,6 +68,8 @@ pub struct GateQueue<'a> {
     results: &'a Path,
     known: &'a mut KnownFile,
     started: Instant,
+    /// See [`GateTrial::process`].
+    process: u32,
     /// The plans, in the same order as in `work` and `schedule`.
     plans: Vec<QueuedPlan>,
     /// The latest assessment of `work`.
@@ -97,6 +99,12 @@ impl<'a> GateQueue<'a> {
         known: &'a mut KnownFile,
     ) -> Self {
         let rules = &file.gate;
+        let share = if rules.suite.is_on() {
+            SUITE_OPTIONAL_SHARE
+        } else {
+            OPTIONAL_SHARE
+        };
+        let optional = rules.limit.mul_f64(share);
         GateQueue {
             builds,
             identities,
@@ -104,17 +112,19 @@ impl<'a> GateQueue<'a> {
             results,
             known,
             started: clock::now(),
+            process: rand::random(),
             plans: Vec::new(),
             evidence: assess(&work, &KnownFindings::default()),
             schedule: GateSchedule {
                 slots: Vec::new(),
                 running: Vec::new(),
                 limit: rules.limit,
-                optional_share: if rules.suite.is_on() {
-                    SUITE_OPTIONAL_SHARE
+                rounds_limit: if work.record.is_some() && !rules.has_rounds() {
+                    optional.min(ROUNDS_WITH_RECORD)
                 } else {
-                    OPTIONAL_SHARE
+                    optional
                 },
+                random_limit: optional,
             },
             work,
             rounds: rules.rounds(),
@@ -130,7 +140,7 @@ impl<'a> GateQueue<'a> {
     /// Adds the plans, with the trials that earlier processes have for them.
     pub fn add_all(&mut self, plans: Vec<GatePlan>) -> anyhow::Result<()> {
         plans.into_iter().try_for_each(|plan| self.add(plan))?;
-        self.update(None);
+        self.update(0..self.plans.len(), None)?;
         for PlanEvidence { samples, .. } in &self.evidence.plans()[..self.plans.len()] {
             if let Some(sample) = samples.current().find(|one| one.gap.is_none()) {
                 print_timestamped(format_args!(
@@ -144,12 +154,7 @@ impl<'a> GateQueue<'a> {
 
     fn add(&mut self, plan: GatePlan) -> anyhow::Result<()> {
         let (position, known) = (self.plans.len(), self.work.log.len());
-        let chosen = ChosenPlan {
-            name: plan.name.clone(),
-            plan: digest(&plan.plan)?,
-            is_repeatable: plan.is_repeatable,
-            ..ChosenPlan::default()
-        };
+        let chosen = plan.chosen(&FormChoice::default(), "", false)?;
         let shared = (self.earlier.iter().flat_map(|work| &work.log))
             .filter(|one| {
                 one.name == chosen.name && (one.plan == chosen.plan || one.form.is_some())
@@ -183,7 +188,6 @@ impl<'a> GateQueue<'a> {
             form: PlanForm::new(),
             first: None,
         });
-        self.choose_form(position)?;
         // Continue with the spare, so that its findings still count.
         let spares = &mut self.plans[position].plan.spares;
         if was_replaced && let Some(spare) = spares.pop() {
@@ -209,12 +213,39 @@ impl<'a> GateQueue<'a> {
         self.work
     }
 
-    /// Assesses and uploads the work after a change, together with a new run of the candidate.
-    fn update(&mut self, new_run: Option<&TrialRecord>) {
+    /// Assesses and uploads the work after a change to these plans, together with a new run of the candidate.
+    fn update(
+        &mut self,
+        changed: Range<usize>,
+        new_run: Option<&TrialRecord>,
+    ) -> anyhow::Result<()> {
         self.evidence = assess(&self.work, self.known.read());
+        // The situations of a plan are known only with its form.
+        let mut is_outdated = changed.len() > 1 || self.work.log.is_empty();
+        for position in changed {
+            is_outdated |= self.choose_form(position)?;
+            self.check_speed(position);
+        }
+        if is_outdated {
+            self.evidence = assess(&self.work, self.known.read());
+        }
         if let Some(share) = &mut self.share {
             share.update(new_run, |shared| shared.clone_from(&self.work));
         }
+        Ok(())
+    }
+
+    /// Asks for the trials that compare a plan's performance if the baseline does not apply to it.
+    fn check_speed(&mut self, position: usize) {
+        let (work, slot) = (&self.work, &mut self.schedule.slots[position]);
+        let mut own = work
+            .log
+            .iter()
+            .filter(|one| one.is_current() && one.plan == work.plans[position].plan);
+        let was_waiting = slot.needs_reference;
+        slot.needs_reference = own.clone().any(|one| work.needs_reference(one));
+        slot.must_repeat |=
+            was_waiting && own.any(|one| work.is_slow(one) && one.trial.note.parallel > 1);
     }
 
     fn log(&mut self, position: usize, result: GateTrial) -> anyhow::Result<()> {
@@ -225,11 +256,7 @@ impl<'a> GateQueue<'a> {
         }
         self.cache.add(&plan.plan, &result);
         self.work.log.push(result);
-        let before = self.work.plans[position].blind_spots.clone();
-        let chosen = self.choose_form(position);
-        self.announce_blind_spots(position, &before);
-        self.update(new_run.as_ref());
-        chosen
+        self.update(position..position + 1, new_run.as_ref())
     }
 
     /// Records a trial of the candidate, or sets it aside if it must be repeated in isolation.
@@ -242,12 +269,13 @@ impl<'a> GateQueue<'a> {
         let ScheduledTrial {
             position, is_alone, ..
         } = trial.scheduled;
-        let is_chosen = trial.form == self.plans[position].form;
+        let is_chosen =
+            trial.form == self.plans[position].form && result.origin == SampleOrigin::Planned;
         let is_unproven = self.evidence.plans()[position].samples.conclusive() == 0;
         // With a previous release, the comparison decides what host load explains.
         let is_load_induced = result.trial.note.parallel > 1
             && !self.evidence.has_previous()
-            && has_only_load_symptoms(&result.trial, self.known);
+            && has_only_load_symptoms(&result.trial, self.known.read());
         let is_slow = is_unproven && self.work.is_slow(&result);
         let is_repeated = is_chosen && !is_alone && (is_load_induced || is_slow);
         let then = if is_repeated {
@@ -343,48 +371,33 @@ impl<'a> GateQueue<'a> {
         let ScheduledTrial {
             position,
             side,
-            ref form,
+            ref digest,
+            ref awaited,
             ..
         } = trial.scheduled;
         let plan = &self.plans[position].plan;
+        let has_ended_early =
+            record.is_incomplete && awaited.as_ref().is_some_and(|id| record.find(id).is_some());
         GateTrial {
             form: plan.can_be_weakened().then(|| trial.form.clone()),
-            ..GateTrial::new(&plan.name, form, side, record)
+            process: self.process,
+            origin: if has_ended_early {
+                SampleOrigin::Confirmation
+            } else {
+                SampleOrigin::Planned
+            },
+            ..GateTrial::new(&plan.name, digest, side, record)
         }
     }
 }
 
-/// Returns the findings of a trial that are not accepted.
-fn open_findings<'a>(trial: &'a TrialRecord, known: &mut KnownFile) -> Vec<&'a FindingOccurrence> {
-    let (today, known) = (clock::local().date(), known.read());
-    trial
-        .occurrences
-        .iter()
-        .filter(|one| !known.accepts(one, &trial.occurrences, today))
-        .collect()
-}
-
 /// Returns whether host load could explain why a trial is not valid, apart from its accepted findings.
-fn has_only_load_symptoms(trial: &TrialRecord, known: &mut KnownFile) -> bool {
-    let open = open_findings(trial, known);
+fn has_only_load_symptoms(trial: &TrialRecord, known: &KnownFindings) -> bool {
+    let open = Vec::from_iter(open_findings(trial, known));
     let is_accepted = open.is_empty() && !trial.occurrences.is_empty();
     !is_accepted
         && !open.iter().copied().any(has_harm)
         && may_be_load_induced(trial.verdict, open.iter().map(|one| one.anomaly.as_str()))
-}
-
-fn outcome(trial: &TrialRecord) -> String {
-    let ids = Vec::from_iter(trial.occurrences.iter().map(|one| one.signature.id()));
-    let verdict = trial
-        .verdict
-        .map_or("has no verdict".to_owned(), |verdict| {
-            format!("is {verdict}")
-        });
-    match &trial.note.failed {
-        _ if !ids.is_empty() => format!("{verdict} ({})", ids.join(", ")),
-        Some(reason) => format!("{verdict}: {reason}"),
-        None => verdict,
-    }
 }
 
 impl TrialQueue for GateQueue<'_> {
@@ -400,12 +413,11 @@ impl TrialQueue for GateQueue<'_> {
             return Ok(NextTrial::Nothing);
         };
         let QueuedPlan { plan, form, first } = &self.plans[scheduled.position];
-        // The log has every form other than the chosen one.
+        // Every form other than the chosen one has a trial.
         let logged = self
             .work
-            .log
-            .iter()
-            .find(|one| one.name == plan.name && one.plan == scheduled.form);
+            .trials()
+            .find(|one| one.name == plan.name && one.plan == scheduled.digest);
         let form = logged
             .and_then(|one| one.form.as_ref())
             .unwrap_or(form)
@@ -461,40 +473,17 @@ impl TrialQueue for GateQueue<'_> {
         Some(&trial.about.programs)
     }
 
-    fn examine(trial: &Trial<RunningTrial>, mut finished: FinishedTrial) -> Self::Result {
-        // A signal must not erase a violation that the trial had already caused.
-        finished.was_stopped &= !finished
-            .run
-            .as_ref()
-            .is_ok_and(|run| run.judgement.verdict == Verdict::Violated);
-        if let Err(error) = &finished.run
-            && error.is_setup_failure()
-        {
-            // Neither build has run, so this is no sample that a comparison could use.
-            error.folder.iter().for_each(|dir| discard(dir));
-            return (Err(error.to_string()), None, None);
-        }
-        let failure = finished
-            .run
-            .as_ref()
-            .err()
-            .and_then(|error| error.cause.downcast_ref::<StartFailure>())
-            .cloned();
-        let mut note = trial.about.note.clone();
-        // An upgrade starts on the previous release, whose exit is no finding of the candidate.
-        if let Some(StartFailure::Exit { log_line, .. }) = &failure
-            && !is_previous(&trial.plan.cluster.release)
-        {
-            note.startup_exit = Some(StartupExit {
-                log_line: log_line.clone(),
-            });
-        }
-        let examined = examine(finished, note);
+    fn awaited(trial: &Trial<RunningTrial>) -> Option<&str> {
+        trial.about.scheduled.awaited.as_deref()
+    }
+
+    fn examine(trial: &Trial<RunningTrial>, finished: FinishedTrial) -> Self::Result {
+        let (examined, failure) = examine(&trial.plan, finished, trial.about.note.clone());
         let run = examined.as_ref().ok().and_then(Option::as_ref);
         let history = run.and_then(|(_, dir)| History::read(&dir.join("history.kqh")).ok());
         (
             examined,
-            history.and_then(|history| Speed::of(&history.events)),
+            history.and_then(|history| Speed::of_plan(&trial.plan, &history.events)),
             failure,
         )
     }
@@ -537,11 +526,7 @@ impl TrialQueue for GateQueue<'_> {
             Ok(None) => return Ok(()),
             Err(reason) => return self.add_failure(&trial, reason),
         };
-        if let Some(failure) = failure {
-            self.stage.add_failure(&plan, failure)?;
-        } else if record.verdict.is_some() {
-            self.stage.add_success(&plan);
-        }
+        self.stage.add(&plan, &record, failure)?;
         let result = GateTrial {
             speed,
             ..self.entry(&trial, record)
@@ -573,7 +558,7 @@ mod tests {
         .unwrap();
         let mut known = KnownFile::open(Some(path)).unwrap();
         let mut is_repeated =
-            |found: &[&str]| has_only_load_symptoms(&trial("1", found), &mut known);
+            |found: &[&str]| has_only_load_symptoms(&trial("1", found), known.read());
         assert!(!is_repeated(&["CONV row-missing"]));
         assert!(is_repeated(&["CONV row-missing", "unavailable"]));
         assert!(!is_repeated(&[
@@ -584,6 +569,6 @@ mod tests {
         assert!(is_repeated(&["unavailable"]));
         let mut lasting = trial("1", &["unavailable"]);
         lasting.occurrences[0].violations[0].is_fatal = true;
-        assert!(!has_only_load_symptoms(&lasting, &mut known));
+        assert!(!has_only_load_symptoms(&lasting, known.read()));
     }
 }

@@ -12,9 +12,10 @@ use super::baseline::Baseline;
 use super::blind_spot::BlindSpot;
 use super::compared::ComparedFinding;
 use super::log::RANDOM;
+use super::record::excerpt::RecordSummary;
 use super::speed::Speed;
 use super::suite::PlanForm;
-use crate::compare::samples::BuildSample;
+use crate::compare::samples::{BuildSample, SampleOrigin};
 use crate::compare::symptom::ComparisonResult;
 use crate::findings::waiver::Waiver;
 
@@ -35,6 +36,9 @@ pub struct GateReport {
     pub part: Option<JobShard>,
     /// The releases and digests of the tested builds.
     pub builds: BTreeSet<String>,
+    /// The record of the previous release.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub record: Option<RecordSummary>,
     pub problems: Vec<Problem>,
     pub blind_spots: Vec<BlindSpot>,
     pub plans: Vec<PlanLine>,
@@ -108,8 +112,9 @@ pub struct BuildTally {
 impl BuildTally {
     pub fn of(samples: &[BuildSample]) -> BuildTally {
         let mut tally = BuildTally::default();
-        for sample in samples {
-            tally.stopped += usize::from(sample.is_stopped());
+        for sample in samples.iter().filter(|one| !one.origin.is_recorded()) {
+            tally.stopped +=
+                usize::from(sample.is_stopped() && sample.origin == SampleOrigin::Planned);
             match (sample.occurrences.as_slice(), &sample.gap) {
                 ([], None) => tally.valid += 1,
                 ([], Some(_)) => tally.inconclusive += 1,

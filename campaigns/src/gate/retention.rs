@@ -3,24 +3,26 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use jiff::Timestamp;
 use keyquake_judge::Verdict;
 use keyquake_results::RunDir;
 use keyquake_trials::progress::warn;
 use keyquake_trials::work_dir::WorkDir;
 use keyquake_trials::{TrialOrigin, TrialRecord};
 
-use super::report::GateReport;
 use crate::findings::catch_up::WORK_DIR;
 use crate::findings::known::KnownFindings;
 use crate::findings::retention::Retention;
 use crate::findings::store::TrialStore;
 
-/// Deletes the runs of gates while the results directory exceeds `keep`. The runs that explain this gate's report stay.
+/// Deletes the runs of gates while the results directory exceeds `keep`. The runs that are not valid stay if they
+/// have started since `began`, and so do those in `needed`.
 pub fn free_space(
     results: &Path,
     keep: u64,
     known: &KnownFindings,
-    report: &GateReport,
+    began: Timestamp,
+    needed: impl Iterator<Item = String>,
 ) -> anyhow::Result<()> {
     // While a campaign is running, this is left to the next gate or campaign.
     let Ok(lock) = WorkDir::open(results, WORK_DIR, "campaign") else {
@@ -31,9 +33,8 @@ pub fn free_space(
         .totals()
         .rows
         .iter()
-        .filter(|(_, row)| row.started >= report.began && row.verdict != Some(Verdict::Valid));
-    let problems = report.problems.iter().filter_map(|one| one.run.as_ref());
-    let needed = own.map(|(id, _)| id).chain(problems).cloned().collect();
+        .filter(|(_, row)| row.started >= began && row.verdict != Some(Verdict::Valid));
+    let needed = own.map(|(id, _)| id.clone()).chain(needed).collect();
     let retention = Retention {
         keep,
         known,

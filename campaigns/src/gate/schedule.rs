@@ -7,16 +7,18 @@ use std::time::Duration;
 use super::status::{PlanStatus, status};
 use crate::compare::evidence::{BuildEvidence, PlanEvidence};
 use crate::compare::rules::SUSPECT;
-use crate::compare::samples::{BuildSide, PlanRole};
-use crate::compare::symptom::{ComparisonResult, NextStep, SymptomComparison};
+use crate::compare::samples::{BuildSide, PlanRole, PlanSamples, SampleOrigin};
+use crate::compare::symptom::{NextStep, SymptomComparison};
 
 /// Trials that the decision does not need must end within this share of the time limit. The rest is reserved for
 /// comparing what they find.
 pub const OPTIONAL_SHARE: f64 = 0.9;
 /// The same share in a gate with the suite, whose limit also has to allow for a busy host.
 pub const SUITE_OPTIONAL_SHARE: f64 = 0.5;
-/// A comparison that looks harmless after this many trials per build no longer delays other work.
-const PATIENT_DEPTH: usize = 8;
+/// With a record, the default rounds must end within this time. The nightly record finds what is too rare for them.
+pub const ROUNDS_WITH_RECORD: Duration = Duration::from_secs(4 * 60);
+/// The most concurrent trials that confirm a regression.
+const CONFIRMING: usize = 8;
 
 /// The scheduling state of a plan.
 #[derive(Clone, Debug, Default)]
@@ -25,12 +27,12 @@ pub struct PlanSlot {
     pub time: Duration,
     /// The number of conclusive trials that the plan should get on the candidate.
     pub rounds: usize,
-    /// The number of trials that must confirm the choice of this form.
-    pub trials_for_choice: usize,
     /// Whether the plan shows if the previous release has the [stage](super::stage) that the suite assumes.
     pub checks_stage: bool,
     /// Whether a trial was set aside, and must be repeated in isolation.
     pub must_repeat: bool,
+    /// Whether the previous release must run, because the baseline does not apply to this host or form.
+    pub needs_reference: bool,
     /// Whether the plan can't run at all.
     pub is_closed: bool,
 }
@@ -39,9 +41,11 @@ pub struct PlanSlot {
 pub struct ScheduledTrial {
     pub position: usize,
     /// The digest of the form.
-    pub form: String,
+    pub digest: String,
     pub side: BuildSide,
     pub is_alone: bool,
+    /// The ID of the finding that the trial is to confirm, and at which it ends.
+    pub awaited: Option<String>,
 }
 
 pub struct GateSchedule {
@@ -49,8 +53,10 @@ pub struct GateSchedule {
     pub slots: Vec<PlanSlot>,
     pub running: Vec<ScheduledTrial>,
     pub limit: Duration,
-    /// [`OPTIONAL_SHARE`] or [`SUITE_OPTIONAL_SHARE`].
-    pub optional_share: f64,
+    /// The time by which additional rounds must end.
+    pub rounds_limit: Duration,
+    /// The same for optional random trials.
+    pub random_limit: Duration,
 }
 
 /// The reasons for a trial, most urgent first.
@@ -59,17 +65,16 @@ enum Need {
     Stage,
     /// A plan of the gate file has not run yet.
     Listed,
-    /// The form of a plan is not settled. That can take several trials in sequence, so they start early.
-    Choice,
+    /// A symptom looks like a regression.
+    Confirmation,
     /// A built-in plan has not run yet.
     First,
-    /// A comparison of harm blocks the release.
-    Critical,
+    /// A comparison blocks the release.
     Blocking,
     Retry,
     /// The decision needs the trial, but it would hold up others.
     Last,
-    Optional,
+    Round,
     Random,
 }
 
@@ -79,6 +84,7 @@ struct Wish {
     priority: f64,
     side: BuildSide,
     is_alone: bool,
+    awaited: Option<String>,
 }
 
 impl Wish {
@@ -88,6 +94,14 @@ impl Wish {
             priority: 1.0,
             side: BuildSide::Candidate,
             is_alone: false,
+            awaited: None,
+        }
+    }
+
+    fn previous(need: Need) -> Wish {
+        Wish {
+            side: BuildSide::Previous,
+            ..Wish::candidate(need)
         }
     }
 
@@ -103,19 +117,28 @@ impl GateSchedule {
     /// Returns the most useful trial that fits into the time limit, and counts it as running.
     pub fn start(&mut self, evidence: &BuildEvidence, elapsed: Duration) -> Option<ScheduledTrial> {
         let regressions: Vec<&SymptomComparison> = evidence.regressions().collect();
+        let unexplained = Vec::from_iter(
+            evidence
+                .comparisons()
+                .filter(|one| one.next == Some(NextStep::Previous) && !one.is_old),
+        );
         let mut best: Option<(usize, &String, Wish)> = None;
         let chosen = &evidence.plans()[..self.slots.len()];
         for (at, plan) in evidence.plans().iter().enumerate() {
             let position = match plan.samples.role {
                 PlanRole::Superseded => chosen
                     .iter()
-                    .position(|one| one.samples.name == plan.samples.name)?,
-                _ => at,
+                    .position(|one| one.samples.name == plan.samples.name),
+                _ => Some(at),
             };
-            let (slot, form) = (&self.slots[position], &plan.samples.plan);
+            // The record also has the plans of other shards.
+            let Some(position) = position.filter(|at| !self.slots[*at].is_closed) else {
+                continue;
+            };
+            let (slot, digest) = (&self.slots[position], &plan.samples.plan);
             let running = [BuildSide::Candidate, BuildSide::Previous].map(|side| {
                 let all = self.running.iter();
-                all.filter(|one| (one.position, &one.form, one.side) == (position, form, side))
+                all.filter(|one| (one.position, &one.digest, one.side) == (position, digest, side))
                     .count()
             });
             // After a regression the release is blocked anyway. Only look for other obvious regressions, in the plans and
@@ -127,44 +150,49 @@ impl GateSchedule {
             );
             let is_affected =
                 |one: &SymptomComparison| shown.iter().any(|known| known.may_explain(one));
-            if slot.is_closed {
-                continue;
-            }
-            let is_obvious = |one: &&SymptomComparison| {
-                one.previous.shown == 0 && 2 * one.candidate.shown > one.candidate.trials
-            };
             let compared = (plan.comparisons.iter())
-                .filter(|one| regressions.is_empty() || !is_affected(one) && is_obvious(one))
-                .filter(|one| is_worth_comparing(one, plan.samples.role))
+                .filter(|one| regressions.is_empty() || !is_affected(one) && one.is_obvious())
                 .filter_map(|one| for_comparison(one, running));
             let own = (Self::for_plan(plan, slot, evidence.has_previous()))
+                .or_else(|| {
+                    for_inherited(&plan.samples, &unexplained).filter(|_| regressions.is_empty())
+                })
                 .filter(|_| running == [0, 0])
                 .filter(|_| {
                     regressions.is_empty()
                         || plan.samples.current().count() < if shown.is_empty() { 2 } else { 1 }
                 });
             for wish in compared.chain(own) {
-                let share = match wish.need {
-                    Need::Optional | Need::Random if !regressions.is_empty() => continue,
-                    Need::Optional | Need::Random => self.optional_share,
-                    _ => 1.0,
+                let limit = match wish.need {
+                    Need::Round | Need::Random if !regressions.is_empty() => continue,
+                    Need::Round => self.rounds_limit,
+                    Need::Random => self.random_limit,
+                    _ => self.limit,
                 };
                 let is_best = (best.as_ref()).is_none_or(|(.., best)| {
                     (wish.need, best.priority) < (best.need, wish.priority)
                 });
-                if is_best
-                    && (elapsed + slot.time).as_secs_f64() <= share * self.limit.as_secs_f64()
-                {
-                    best = Some((position, form, wish));
+                if is_best && elapsed + slot.time <= limit {
+                    best = Some((position, digest, wish));
                 }
             }
         }
-        let (position, form, Wish { side, is_alone, .. }) = best?;
+        let (
+            position,
+            digest,
+            Wish {
+                side,
+                is_alone,
+                awaited,
+                ..
+            },
+        ) = best?;
         let trial = ScheduledTrial {
             position,
-            form: form.clone(),
+            digest: digest.clone(),
             side,
             is_alone,
+            awaited,
         };
         self.running.push(trial.clone());
         Some(trial)
@@ -188,17 +216,8 @@ impl GateSchedule {
         if slot.must_repeat {
             return Some(Wish::alone());
         }
-        let side = if has_previous {
-            BuildSide::Previous
-        } else {
-            BuildSide::Candidate
-        };
-        if samples.of(side).len() < slot.trials_for_choice {
-            return Some(Wish {
-                side,
-                priority: slot.time.as_secs_f64(),
-                ..Wish::candidate(Need::Choice)
-            });
+        if slot.needs_reference {
+            return Some(Wish::previous(Need::Retry));
         }
         let trials = samples.current().count();
         match status(samples, has_previous) {
@@ -229,10 +248,7 @@ impl GateSchedule {
                 };
                 let needs_control = is_compared && trials > 1;
                 Some(if needs_control && samples.previous.len() < trials {
-                    Wish {
-                        side: BuildSide::Previous,
-                        ..Wish::candidate(Need::Retry)
-                    }
+                    Wish::previous(Need::Retry)
                 } else if trials < concurrent_attempts {
                     Wish::candidate(Need::Retry)
                 } else {
@@ -248,7 +264,7 @@ impl GateSchedule {
                 (rounds < slot.rounds && trials / 2 < slot.rounds).then(|| Wish {
                     // Each clean trial makes it less likely that the plan has missed a frequent bug.
                     priority: (rounds as f64).powi(-3),
-                    ..Wish::candidate(Need::Optional)
+                    ..Wish::candidate(Need::Round)
                 })
             }
             _ => None,
@@ -256,50 +272,61 @@ impl GateSchedule {
     }
 }
 
-/// Returns whether a comparison may get more trials. Under a superseded form, only those that block the release do: the
-/// chosen form compares the same symptoms, apart from those in its blind spots.
-fn is_worth_comparing(one: &SymptomComparison, role: PlanRole) -> bool {
-    role != PlanRole::Superseded || one.result >= ComparisonResult::Waived
+/// Returns a trial of the previous release, if an inherited record says that this plan shows an unexplained symptom. The
+/// previous release may show it here much sooner than under the plan where the candidate did.
+fn for_inherited(plan: &PlanSamples, unexplained: &[&SymptomComparison]) -> Option<Wish> {
+    let violations = || unexplained.iter().filter_map(|one| one.violation.as_ref());
+    let inherited = plan
+        .previous
+        .iter()
+        .filter(|one| one.origin == SampleOrigin::Inherited);
+    let shown = inherited
+        .filter(|one| violations().any(|violation| one.extent(violation) > 0))
+        .count();
+    let misses = plan.previous.iter().filter(|one| !one.is_restored).count();
+    let rate = shown as f64 / plan.previous.len() as f64;
+    (shown > 0).then(|| Wish {
+        priority: rate / (1 + misses) as f64,
+        ..Wish::previous(Need::Last)
+    })
 }
 
 /// Returns the trial that advances a comparison.
 fn for_comparison(one: &SymptomComparison, running: [usize; 2]) -> Option<Wish> {
-    let ([candidate, previous], next) = (running, one.next?);
-    let most_running = match one.previous.trials {
-        // The next trial of the previous release may settle the comparison.
-        0 => 1,
-        trials if next == NextStep::Previous => trials.div_ceil(2),
-        // A suspected regression is likely to need several more pairs, so two may run concurrently.
-        _ if one.suspicion > SUSPECT => 4,
-        _ => 2,
+    let (next, [candidate, previous]) = (one.next?, running);
+    let is_suspect =
+        one.suspicion > SUSPECT || one.is_obvious() && (one.is_harmful || one.previous.trials > 0);
+    let (side, most_running) = match next {
+        // The first trial of the previous release may settle the comparison.
+        _ if one.previous.trials == 0 => (BuildSide::Previous, 1),
+        NextStep::Candidate(trials) => (BuildSide::Candidate, trials),
+        NextStep::Previous => (BuildSide::Previous, one.previous.trials.div_ceil(2)),
+        _ if is_suspect => (
+            one.unpaired_side(running),
+            CONFIRMING.min(2 * one.previous.trials),
+        ),
+        _ => (one.unpaired_side(running), 2),
     };
-    if one.failure.is_some() || candidate + previous >= most_running {
-        return None;
-    }
-    if next == NextStep::Previous {
+    let (need, priority) = match next {
         // This may take all the time that is left, so it follows the work that is bounded.
-        return Some(Wish {
-            side: BuildSide::Previous,
-            priority: 1.0 / (2 + one.previous.trials + previous) as f64,
-            ..Wish::candidate(Need::Last)
-        });
-    }
-    let side = one.unpaired_side(running);
-    let need = match one.result {
-        ComparisonResult::Undecided if one.depth() >= PATIENT_DEPTH && one.suspicion < 1.0 => {
-            Need::Last
-        }
-        ComparisonResult::Undecided if one.is_harmful => Need::Critical,
-        ComparisonResult::Undecided => Need::Blocking,
-        _ => Need::Optional,
+        NextStep::Previous => (
+            Need::Last,
+            1.0 / (2 + one.previous.trials + previous) as f64,
+        ),
+        _ if is_suspect => (Need::Confirmation, one.suspicion),
+        _ => (Need::Blocking, one.suspicion),
     };
-    Some(Wish {
+    (one.failure.is_none() && candidate + previous < most_running).then_some(Wish {
         need,
-        priority: one.suspicion,
+        priority,
         side,
         // Isolation is unnecessary if the first trials of the previous release show the symptom too.
         is_alone: next == NextStep::Isolation
             && side == BuildSide::Candidate
             && one.previous.trials > 1,
+        awaited: one
+            .awaited
+            .clone()
+            .filter(|_| side == BuildSide::Candidate && one.is_obvious() && !one.is_old),
     })
 }

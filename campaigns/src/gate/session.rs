@@ -1,6 +1,6 @@
 //! The status and results that each shard of a gate uploads to the shared results location.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use keyquake_judge::Verdict;
 use serde::{Deserialize, Serialize};
@@ -9,6 +9,9 @@ use super::baseline::Baseline;
 use super::blind_spot::BlindSpot;
 use super::identity::short_name;
 use super::log::{GateTrial, RANDOM, TrialSource};
+use super::record::excerpt::RecordExcerpt;
+use super::record::files::RecordFiles;
+use super::speed::Speed;
 use crate::campaign::named::Untried;
 use crate::compare::samples::{BuildSide, PlanRole};
 use crate::findings::damage::Damage;
@@ -22,6 +25,9 @@ pub const TIME_LIMIT: &str = "the time limit was reached; increase `limit`";
 /// The reason that is recorded for a plan that was left when a signal arrived.
 pub const INTERRUPTED: &str = "the gate was interrupted";
 
+/// How the reason for a blind spot starts if the previous release has its finding.
+pub const OF_PREVIOUS: &str = "the previous release has";
+
 pub type GateSession = ShardSession<GateWork>;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -33,6 +39,8 @@ pub struct GateWork {
     pub plans: Vec<ChosenPlan>,
     /// The trials of both builds, oldest first.
     pub log: Vec<GateTrial>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub record: Option<RecordExcerpt>,
     /// The name of each trial without a result, and the reason.
     pub missing: Vec<(String, String)>,
     /// The names in `missing` that were still waiting when the gate ended.
@@ -54,9 +62,27 @@ pub struct ChosenPlan {
     pub situations: Vec<String>,
     /// What the form omits.
     pub blind_spots: Vec<BlindSpot>,
+    pub is_about_encryption: bool,
 }
 
 impl GateWork {
+    /// Returns the trials of the record, followed by the log.
+    pub fn trials(&self) -> impl Iterator<Item = &GateTrial> {
+        self.record
+            .iter()
+            .flat_map(|record| &record.trials)
+            .chain(&self.log)
+    }
+
+    /// Lets the candidate, which has passed, inherit the record of the previous release.
+    pub fn carry_over_record(&self, results: &Path) {
+        // A script can start another build next time.
+        if let Some(record) = self.record.as_ref().filter(|_| self.outline.name.is_none()) {
+            RecordFiles::at(results, &record.system)
+                .carry_over(&record.summary.build, &short_name(&self.outline.programs));
+        }
+    }
+
     /// Returns the chosen form of a plan that is not random.
     pub fn chosen(&self, name: &str) -> Option<&ChosenPlan> {
         self.plans
@@ -70,10 +96,42 @@ impl GateWork {
         self.chosen(name).is_some() && !self.plans.iter().any(is_chosen)
     }
 
-    /// Returns whether a valid trial is slower than the baseline.
+    /// Returns the performance that a trial of the candidate must match: that in the baseline, or else that of the
+    /// previous release in the same process.
+    pub fn reference_speed(&self, one: &GateTrial) -> Option<Speed> {
+        let baseline = &self.outline.baseline;
+        baseline.plans.get(&one.name)?;
+        let measured = || {
+            self.controls(one)
+                .filter_map(|other| other.speed)
+                .reduce(Speed::best)
+        };
+        baseline.before(one).copied().or_else(measured)
+    }
+
+    /// Returns whether the baseline does not apply to a trial of the candidate, and the previous release has yet to run.
+    pub fn needs_reference(&self, one: &GateTrial) -> bool {
+        self.outline.has_previous()
+            && self.outline.baseline.plans.contains_key(&one.name)
+            && self.outline.baseline.before(one).is_none()
+            && self.controls(one).next().is_none()
+    }
+
+    fn controls<'a>(&'a self, one: &'a GateTrial) -> impl Iterator<Item = &'a GateTrial> {
+        let previous = self
+            .log
+            .iter()
+            .filter(|other| other.side == BuildSide::Previous);
+        previous.filter(|other| (&other.plan, other.process) == (&one.plan, one.process))
+    }
+
+    /// Returns whether a valid trial is slower than its reference.
     pub fn is_slow(&self, one: &GateTrial) -> bool {
+        let speeds = self.reference_speed(one).zip(one.speed);
         one.trial.verdict == Some(Verdict::Valid)
-            && self.outline.baseline.is_slower(one, self.outline.slower)
+            && speeds.is_some_and(|(before, now)| {
+                now.slower_than(&before, self.outline.slower).is_some()
+            })
     }
 
     /// Adds a trial of another process to the log, if it counts and is new.
@@ -90,6 +148,7 @@ impl GateWork {
         // The gate does not retry these results by itself, so they would block every later process too.
         let needs_repeat = one.side == BuildSide::Candidate
             && (self.is_slow(&one)
+                || self.needs_reference(&one)
                 || one.sample().gap.is_some()
                     && !self.outline.role(&one.name).must_complete()
                     && !one.is_replaced);

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use elle_rs::history::pairs::pair;
 use elle_rs::history::{Event, FaultStep, Kind, Phase};
+use keyquake_plan::Plan;
+use keyquake_runner::closing_restart;
 use serde::{Deserialize, Serialize};
 
 /// Differences below these thresholds are attributed to noise on the host.
@@ -24,8 +26,15 @@ pub struct Speed {
 }
 
 impl Speed {
+    /// Like [`Self::of`], but ignores a closing restart. A baseline then also applies to the form without it.
+    pub fn of_plan(plan: &Plan, events: &[Event]) -> Option<Speed> {
+        let closing = closing_restart(plan);
+        let is_closing = |event: &Event| matches!(event, Event::Fault(one) if Some(one.fault as usize) == closing);
+        Speed::of(events.split(is_closing).next()?)
+    }
+
     /// Computes the performance metrics from a run's history. Returns `None` if no operation succeeded.
-    pub fn of(events: &[Event]) -> Option<Speed> {
+    fn of(events: &[Event]) -> Option<Speed> {
         let phase = |wanted| {
             events.iter().find_map(|event| match event {
                 Event::Phase(phase) if phase.phase == wanted => Some(phase.time_ns),

@@ -7,6 +7,7 @@ use std::fmt;
 use keyquake_operator::{Call, last_release_without};
 use keyquake_plan::{Encryption, Plan};
 use keyquake_runner::StartFailure;
+use keyquake_trials::TrialRecord;
 
 use super::builds::is_previous;
 
@@ -20,29 +21,40 @@ pub(super) fn checks_stage(plan: &Plan) -> bool {
 
 #[derive(Default)]
 pub(super) struct StageCheck {
+    /// Whether the build is being recorded, and is therefore named like a candidate.
+    is_recording: bool,
     accepted: Vec<Call>,
     rejected: Vec<Call>,
 }
 
 impl StageCheck {
-    /// Records a trial that has started its workloads.
-    pub fn add_success(&mut self, plan: &Plan) {
-        if checks_stage(plan) {
-            self.accepted.extend(plan.cluster.encryption.changes());
+    pub fn of_record() -> StageCheck {
+        StageCheck {
+            is_recording: true,
+            ..StageCheck::default()
         }
     }
 
-    pub fn add_failure(&mut self, plan: &Plan, failure: StartFailure) -> Result<(), WrongStage> {
-        if let StartFailure::Rejected { call, message } = failure
+    pub fn add(
+        &mut self,
+        plan: &Plan,
+        trial: &TrialRecord,
+        failure: Option<StartFailure>,
+    ) -> Result<(), WrongStage> {
+        if trial.verdict.is_some() && checks_stage(plan) {
+            self.accepted.extend(plan.cluster.encryption.changes());
+        }
+        if let Some(StartFailure::Rejected { call, message }) = failure
             && checks_stage(plan)
             && !self.accepted.contains(&call)
         {
             self.rejected.push(call);
             if self.rejected.iter().filter(|other| **other == call).count() >= REJECTIONS_MAX {
-                let option = if plan.cluster.runtime.is_process() {
-                    "--previous-binary"
-                } else {
-                    "--previous-image"
+                let option = match (self.is_recording, plan.cluster.runtime.is_process()) {
+                    (false, true) => "--previous-binary",
+                    (false, false) => "--previous-image",
+                    (true, true) => "--binary",
+                    (true, false) => "--image",
                 };
                 return Err(WrongStage {
                     call,

@@ -47,10 +47,19 @@ pub fn status(plan: &PlanSamples, has_previous: bool) -> PlanStatus<'_> {
         let missed = plan
             .situations
             .iter()
-            .find(|id| plan.tally(id) == SituationCount::default());
-        return missed.map_or(PlanStatus::Tested, |situation| {
-            unreached(plan, situation, has_previous)
-        });
+            .filter(|id| plan.tally(id) == SituationCount::default());
+        let statuses = missed.map(|situation| unreached(plan, situation, has_previous));
+        return statuses
+            .min_by_key(|one| {
+                matches!(
+                    one,
+                    PlanStatus::Unreached {
+                        is_out_of_reach: true,
+                        ..
+                    }
+                )
+            })
+            .unwrap_or(PlanStatus::Tested);
     }
     if let Some(bug) = stopping_bug(plan, has_previous) {
         return PlanStatus::StoppedBy(bug);
@@ -78,8 +87,9 @@ fn unreached<'a>(plan: &PlanSamples, situation: &'a str, has_previous: bool) -> 
     // An inconclusive trial may have ended before it could reach the situation.
     let missed = others.iter().filter(|one| one.gap.is_none()).count();
     let needs_previous = has_previous && reached.len() + missed < MISSES;
+    let is_known_miss = missed >= MISSES + 2 * reached.len();
     let next = if plan.current().filter(|one| !one.is_restored).count() < ATTEMPTS {
-        Some(BuildSide::Candidate)
+        (!is_known_miss).then_some(BuildSide::Candidate)
     } else {
         let attempts = plan.previous.iter().filter(|one| !one.is_restored).count();
         (needs_previous && attempts < ATTEMPTS).then_some(BuildSide::Previous)
@@ -89,7 +99,7 @@ fn unreached<'a>(plan: &PlanSamples, situation: &'a str, has_previous: bool) -> 
         next,
         is_out_of_reach: next.is_none()
             && !needs_previous
-            && plan.conclusive() >= MISSES
+            && (is_known_miss || plan.conclusive() >= MISSES)
             && reached.len() <= missed,
     }
 }
@@ -101,17 +111,20 @@ fn stopping_bug(plan: &PlanSamples, needs_previous: bool) -> Option<&FindingOccu
         bug.expected.is_some()
             || matches!(bug.severity, Severity::Availability | Severity::DataLoss)
     };
+    // A retry is pointless if the previous release has never completed the plan.
+    let is_hopeless =
+        plan.previous.len() >= MISSES && plan.previous.iter().all(|one| one.gap.is_some());
     let all = plan.current().flat_map(BuildSample::violations);
     let stopping = all.filter(|(bug, violation)| {
-        let stops = |samples: &[BuildSample]| {
+        let stops = |samples: &[BuildSample], least: usize| {
             let stopped = samples
                 .iter()
                 .filter(|one| one.gap.is_some() && one.extent(violation) > 0);
-            stopped.count() > (samples.len() / 2).max(1)
+            stopped.count() >= (samples.len() / 2 + 1).max(least)
         };
         can_stop(bug)
-            && stops(&plan.candidate)
-            && (!needs_previous || plan.waiver(bug).is_some() || stops(&plan.previous))
+            && stops(&plan.candidate, if is_hopeless { 1 } else { 2 })
+            && (!needs_previous || plan.waiver(bug).is_some() || stops(&plan.previous, 2))
     });
     stopping
         .map(|(bug, _)| bug)

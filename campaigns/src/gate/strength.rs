@@ -1,13 +1,12 @@
 //! Chooses the strongest form of a plan that old bugs allow.
 //!
-//! The choice is a function of the previous release's trials. Caching those trials therefore caches the choice, and a
-//! release that fixes a bug gets a new one. The candidate's findings don't count, or a regression could weaken the plan
-//! that would show it.
+//! The [record](super::record) of the previous release decides the form in advance. Without one, the candidate starts
+//! with the strongest form, and continues with a weaker one if it shows an old bug there. In neither case can a
+//! regression or an earlier gate reduce what the candidate runs.
 //!
-//! - A form passes after one clean trial, or two if it has a race. It fails if half of its completed trials, up to the
-//!   eighth, show the same violation. The remaining bugs are compared instead.
+//! - A violation is an obstacle if most trials show it, and it either disrupts the plan or violates an invariant that
+//!   the plan requires. The remaining bugs are compared instead.
 //! - A violation in one workload weakens only that workload, if the plan has such a step.
-//! - A violation must occur twice if host load could explain it, or if it would remove a workload and is not harm.
 //! - If even the weakest form always shows a violation, the steps that were taken for it are undone.
 
 use std::collections::BTreeSet;
@@ -15,42 +14,34 @@ use std::collections::BTreeSet;
 use keyquake_findings::{FindingOccurrence, ViolationGroup};
 use keyquake_plan::Plan;
 
-use super::suite::{PlanForm, PlanForms, Weakening, WeakerStep};
-use crate::compare::samples::{BuildSample, is_harm};
-
-/// The number of trials that show whether a result is repeatable.
-const CONFIRMING_TRIALS: usize = 2;
-/// The most trials of one form that the choice waits for, if some prove nothing.
-const TRIALS_MAX: usize = 4;
-/// Later trials of a form do not affect the choice. A comparison can add a hundred, and a bug that occurs in about half
-/// of them would change the form again and again.
-const DECIDING_TRIALS: usize = 8;
+use super::suite::{FINAL_RESTART, PlanForm, PlanForms, Weakening, WeakerStep};
+use crate::compare::samples::BuildSample;
 
 /// An old violation that is frequent enough to hide a new one.
 #[derive(Clone, Debug)]
 pub struct Obstacle {
-    /// The ID and title of the finding that causes it.
-    pub finding: (String, String),
+    /// The finding that causes it.
+    pub finding: FindingOccurrence,
     violation: ViolationGroup,
-    /// Whether it has occurred twice, or is harm, which is slow to compare unless it is frequent.
-    justifies_removal: bool,
-    /// Whether repeated trials have all shown it.
+    /// The first plan entry that it has disrupted.
+    entry: Option<u32>,
+    /// Whether all trials have shown it.
     is_constant: bool,
     /// Whether it hides only a check of the encryption, which would not run at all without encryption.
     hides_only_audit: bool,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct FormChoice {
     pub form: PlanForm,
     pub causes: Vec<(Weakening, Obstacle)>,
-    /// The number of trials of this form that the choice needs. Further trials can still change it.
-    pub trials: usize,
 }
 
 /// Weakens a plan until its trials have no obstacle, or it has no trials yet. `trials_of` returns only old findings.
+/// The trials that show an obstacle outnumber the others by `lead`.
 pub fn choose(
     forms: &PlanForms,
+    lead: usize,
     trials_of: impl Fn(&PlanForm) -> Vec<BuildSample>,
 ) -> anyhow::Result<FormChoice> {
     let mut causes: Vec<(Weakening, Obstacle)> = Vec::new();
@@ -58,12 +49,10 @@ pub fn choose(
     loop {
         let form = PlanForm::from_iter(causes.iter().map(|(weakening, _)| weakening.clone()));
         let plan = forms.plan(&form)?;
-        let (useless, mut trials): (Vec<_>, Vec<_>) = trials_of(&form)
-            .into_iter()
-            .partition(|one| one.gap.is_some() && one.occurrences.is_empty());
-        trials.truncate(DECIDING_TRIALS);
+        let mut trials = trials_of(&form);
+        trials.retain(|one| one.gap.is_none() || !one.occurrences.is_empty());
         let (mut remedies, known) = (Vec::new(), unavoidable.len());
-        for obstacle in obstacles(&trials) {
+        for obstacle in obstacles(&trials, &plan, lead) {
             let kind = &obstacle.violation.kind;
             if unavoidable.contains(kind) {
                 continue;
@@ -94,18 +83,7 @@ pub fn choose(
             }
         }
         if weaker == form {
-            let is_clean = trials.iter().all(|one| one.occurrences.is_empty());
-            let wanted = if is_clean && !forms.has_race() {
-                1
-            } else {
-                CONFIRMING_TRIALS
-            };
-            let trials = (wanted + useless.len()).min(TRIALS_MAX);
-            return Ok(FormChoice {
-                form,
-                causes,
-                trials,
-            });
+            return Ok(FormChoice { form, causes });
         }
     }
 }
@@ -114,41 +92,33 @@ fn with(form: &PlanForm, weakening: &Weakening) -> PlanForm {
     form.iter().chain([weakening]).cloned().collect()
 }
 
-/// Returns the violations that at least half of the trials show. A rarer one is left to the comparison.
-fn obstacles(trials: &[BuildSample]) -> Vec<Obstacle> {
-    let mut all: Vec<Obstacle> = Vec::new();
-    let mut add = |cause: &FindingOccurrence,
-                   found: &FindingOccurrence,
-                   violation: &ViolationGroup| {
-        let affected = Vec::from_iter(trials.iter().filter(|one| {
-            one.violations()
-                .any(|(_, other)| other.kind == violation.kind)
-        }));
-        let is_repeated = affected.len() >= CONFIRMING_TRIALS;
-        // A busy host must not weaken all later gates. It does not stop a single workload for good.
-        let may_be_load = found.is_timing_related()
-            && !is_repeated
-            && !(violation.is_fatal && violation.workload.is_some());
-        if 2 * affected.len() >= trials.len()
-            && !may_be_load
-            && all.iter().all(|one| one.violation.kind != violation.kind)
-        {
-            all.push(Obstacle {
-                finding: (cause.signature.id(), cause.title.clone()),
-                violation: violation.clone(),
-                justifies_removal: is_repeated || is_harm(found, std::slice::from_ref(violation)),
-                is_constant: is_repeated && affected.len() == trials.len(),
-                hides_only_audit: found.invariant.starts_with("ENC-")
-                    && affected.iter().all(|one| one.gap.is_none()),
-            });
-        }
-    };
+fn obstacles(trials: &[BuildSample], plan: &Plan, lead: usize) -> Vec<Obstacle> {
+    let (mut all, mut seen) = (Vec::new(), BTreeSet::new());
     for cause in trials.iter().flat_map(|one| &one.occurrences) {
         for found in cause.with_consequences() {
-            found
-                .violations
-                .iter()
-                .for_each(|violation| add(cause, found, violation));
+            for violation in found.violations.iter().filter(|one| seen.insert(&one.kind)) {
+                let affected = Vec::from_iter(trials.iter().filter(|one| {
+                    one.violations()
+                        .any(|(_, other)| other.kind == violation.kind)
+                }));
+                let gaps = affected.iter().filter(|one| one.gap.is_some()).count();
+                let matters = 2 * gaps > affected.len()
+                    || violation.is_fatal
+                    || plan.require.contains(&found.invariant);
+                if matters && 2 * affected.len() >= trials.len() + lead {
+                    let id = cause.signature.id();
+                    all.push(Obstacle {
+                        finding: cause.clone(),
+                        violation: violation.clone(),
+                        entry: affected
+                            .iter()
+                            .filter_map(|one| one.disruptions.get(&id).copied())
+                            .min(),
+                        is_constant: affected.len() == trials.len(),
+                        hides_only_audit: found.invariant.starts_with("ENC-") && gaps == 0,
+                    });
+                }
+            }
         }
     }
     all
@@ -162,12 +132,25 @@ fn remedy(
     obstacle: &Obstacle,
 ) -> Option<Weakening> {
     let workload = &obstacle.violation.workload;
-    let is_useful = |step: &&WeakerStep| !(obstacle.hides_only_audit && step.lowers_encryption());
+    let is_in_ending = obstacle
+        .entry
+        .map(|entry| forms.is_final_entry(form, entry));
+    let is_useful = |step: &&WeakerStep| {
+        if step.name == FINAL_RESTART {
+            is_in_ending.unwrap_or(obstacle.violation.is_fatal)
+        } else {
+            is_in_ending != Some(true) && !(obstacle.hides_only_audit && step.lowers_encryption())
+        }
+    };
     let mut steps = Vec::from_iter(forms.steps().iter().filter(is_useful));
-    steps.sort_by_key(|step| step.is_per_workload() != workload.is_some());
+    steps.sort_by_key(|step| {
+        (
+            step.name == FINAL_RESTART,
+            step.is_per_workload() != workload.is_some(),
+        )
+    });
     steps
         .into_iter()
-        .take_while(|step| !step.removes_workload || obstacle.justifies_removal)
         .map(|step| Weakening {
             step: step.name.clone(),
             workload: workload.clone().filter(|_| step.is_per_workload()),
@@ -180,4 +163,4 @@ fn remedy(
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

@@ -6,17 +6,24 @@ use std::fmt;
 pub enum JobKind {
     Campaign,
     Gate,
+    Record,
     Replay,
 }
 
 impl JobKind {
-    pub const ALL: [JobKind; 3] = [JobKind::Campaign, JobKind::Gate, JobKind::Replay];
+    pub const ALL: [JobKind; 4] = [
+        JobKind::Campaign,
+        JobKind::Gate,
+        JobKind::Record,
+        JobKind::Replay,
+    ];
 
     /// Returns the directory that contains all jobs of this kind.
     pub fn folder(self) -> &'static str {
         match self {
             JobKind::Campaign => "jobs",
             JobKind::Gate => "gates",
+            JobKind::Record => "records",
             JobKind::Replay => "replays",
         }
     }
@@ -26,7 +33,7 @@ impl JobKind {
     pub fn session_suffix(self) -> &'static str {
         match self {
             JobKind::Campaign => "/session.json",
-            JobKind::Gate | JobKind::Replay => ".json",
+            JobKind::Gate | JobKind::Record | JobKind::Replay => ".json",
         }
     }
 }
@@ -36,6 +43,7 @@ impl fmt::Display for JobKind {
         f.write_str(match self {
             JobKind::Campaign => "campaign",
             JobKind::Gate => "gate",
+            JobKind::Record => "record",
             JobKind::Replay => "replay",
         })
     }

@@ -13,9 +13,10 @@
 //! - `jobs/JOB/SESSION/trials-0001.json.zst`: `format`, up to 250 `trials`, and the IDs of the uploaded runs (`stored`)
 //! - `data/ID.tar.zst`: a run's histories, `nodes`, `logs`, `evidence` and `certificates`
 //! - `runs/ID.tar.zst`: the run's remaining files
-//! - `gates/JOB/SHARD-SESSION.json`: a gate's definition (`outline`), its results (`done`) and its comparisons with the
-//!   previous release (`compared`)
+//! - `gates/JOB/SHARD-SESSION.json`: a gate's definition (`outline`), the trials of both builds (`log`), and the
+//!   `record` of the previous release
 //! - `gates/JOB/runs/`, `gates/JOB/data/`: the archives of the gate's runs, except the `data` archives of valid runs
+//! - `records/JOB/`: the same for `gate --record`, with the build (`outline`) and its new `trials`
 //! - `replays/JOB/SHARD-SESSION.json`: a replay's plan and trial count (`outline`), and results by run ID (`done`)
 //!
 //! If the campaign file lists a `[[plan]]` with `every = 20`, that plan runs once per 20 trials, counted across all

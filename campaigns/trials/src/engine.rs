@@ -76,6 +76,11 @@ pub trait TrialQueue {
         None
     }
 
+    /// Returns the ID of a finding whose appearance ends the trial.
+    fn awaited(_trial: &Trial<Self::About>) -> Option<&str> {
+        None
+    }
+
     /// Reads the result from the run. This is called on the trial's own thread.
     fn examine(trial: &Trial<Self::About>, finished: FinishedTrial) -> Self::Result;
 
@@ -115,6 +120,8 @@ pub fn run_all<Q: TrialQueue>(
                 observer: shown.clone(),
                 pinned: Some(pinned.clone()),
                 programs: Q::binaries(&trial).unwrap_or(&options.programs).clone(),
+                stop: Q::awaited(&trial)
+                    .map_or_else(|| options.stop.clone(), |id| options.stop.at_finding(id)),
                 ..options.clone()
             };
             let run = move || {

@@ -11,14 +11,17 @@ use keyquake_campaigns::campaign::releases::drop_missing_releases;
 use keyquake_campaigns::gate::baseline::Baseline;
 use keyquake_campaigns::gate::blind_spot::BlindSpot;
 use keyquake_campaigns::gate::builds::{GateBuilds, GateIdentities, describe};
+use keyquake_campaigns::gate::identity::short_name;
 use keyquake_campaigns::gate::log::{RANDOM, digest};
 use keyquake_campaigns::gate::plans::{GatePlans, spares_per_trial};
+use keyquake_campaigns::gate::record::excerpt::RecordExcerpt;
 use keyquake_campaigns::gate::report::TestedBuilds;
 use keyquake_campaigns::gate::session::GateOutline;
 use keyquake_docker::ImageSource;
 use keyquake_results::shell_quote;
 use keyquake_runner::HostSupport;
 use keyquake_trials::binaries;
+use keyquake_trials::setup::{TrialSetup, network_mode};
 use keyquake_trials::width::Width;
 
 use crate::cli::GateArgs;
@@ -54,6 +57,9 @@ impl<'a> GateInput<'a> {
             !args.save_baseline || file.gate.baseline.is_some(),
             "--save-baseline requires a file name; set `baseline` in the [gate] table of a gate file"
         );
+        if args.record.is_some() {
+            (file.gate.random, file.gate.baseline) = (0, None);
+        }
         let baseline = match &file.gate.baseline {
             // With `--save-baseline`, the baseline file may be missing, because the first gate run creates it.
             Some(path) if path.exists() || !args.save_baseline => Baseline::read(path)?,
@@ -115,6 +121,17 @@ impl<'a> GateInput<'a> {
         GatePlans::of(&self.file, dir, &self.builds, host, self.args.seed, spares)
     }
 
+    /// Locks the work directory. Call this before starting any thread.
+    pub fn setup(&self) -> Result<TrialSetup, Failure> {
+        let network = network_mode(&self.file.runtimes().map_err(input)?);
+        Ok(TrialSetup::open(
+            &self.args.results.root,
+            (".gate", "gate"),
+            network,
+            self.builds.candidate.clone(),
+        )?)
+    }
+
     /// Identifies the builds, and omits the plans that this host cannot run. Fails if the gate cannot run at all.
     pub fn prepare(
         &self,
@@ -127,6 +144,24 @@ impl<'a> GateInput<'a> {
             .map_err(input)?;
         plans.fit_to_host(&self.builds, host).map_err(run_failure)?;
         Ok(identities)
+    }
+
+    /// Reads the record of the previous release, and gives the plans the forms that it decides.
+    pub fn record(
+        &self,
+        plans: &mut GatePlans,
+        identities: &GateIdentities,
+    ) -> anyhow::Result<Option<RecordExcerpt>> {
+        if !identities.previous.is_fixed {
+            return Ok(None);
+        }
+        let previous = short_name(&identities.previous.parts);
+        RecordExcerpt::read(
+            &self.args.results.root,
+            self.file.system.as_str(),
+            &previous,
+            &mut plans.all,
+        )
     }
 
     pub fn outline(
@@ -259,15 +294,15 @@ fn builds(args: &GateArgs, file: &CampaignFile) -> anyhow::Result<GateBuilds> {
         })
         .transpose()?;
     // An upgrade runs both builds, so a candidate from the `PATH` must be named too.
-    if previous.is_some()
-        && file.gate.suite.is_on()
+    if (previous.is_some() && file.gate.suite.is_on() || args.record.is_some())
         && candidate.all().next().is_none()
         && let Some(path) = file.system.on_path()?
     {
         candidate.add(None, ImageSource::Program(path));
     }
     Ok(GateBuilds {
+        // A record has the trials that a gate would run on its previous release.
+        previous: args.record.map(|_| candidate.clone()).or(previous),
         candidate,
-        previous,
     })
 }

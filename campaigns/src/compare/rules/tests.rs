@@ -4,7 +4,7 @@ use keyquake_findings::Circumstance;
 
 use super::*;
 use crate::compare::evidence::BuildEvidence;
-use crate::compare::samples::BuildSample;
+use crate::compare::samples::{BuildSample, SampleOrigin};
 use crate::findings::tracked::tests::trial;
 
 fn plan_with(anomaly: &str, candidate: &[u64], previous: &[u64]) -> PlanSamples {
@@ -23,6 +23,19 @@ fn plan_with(anomaly: &str, candidate: &[u64], previous: &[u64]) -> PlanSamples 
 
 fn plan(candidate: &[u64], previous: &[u64]) -> PlanSamples {
     plan_with("stale-read", candidate, previous)
+}
+
+/// Makes the previous release's trials those of a record.
+fn recorded(origin: SampleOrigin, mut plan: PlanSamples) -> PlanSamples {
+    for one in &mut plan.previous {
+        (one.origin, one.is_restored, one.process) = (origin, true, 1);
+    }
+    plan
+}
+
+/// Returns a plan under which the previous release violates the same invariant in another way.
+fn same_invariant() -> PlanSamples {
+    plan_with("other", &[], &[1])
 }
 
 /// Returns the result of the first comparison, and whether it is open.
@@ -53,7 +66,7 @@ fn evidence_is_pooled_over_plans() {
 #[test]
 fn an_old_bug_under_another_plan_hides_no_regression() {
     let old = || plan(&[1; 4], &[1; 4]);
-    assert_eq!(result([plan(&[1, 0], &[0, 0]), old()]).0, PreExisting);
+    assert_eq!(result([plan(&[1, 0, 0], &[0, 0]), old()]).0, PreExisting);
     assert_eq!(result([plan(&[1], &[0]), old()]).0, Undecided);
     assert_eq!(result([plan(&[1; 7], &[0; 7]), old()]).0, Regression);
 }
@@ -73,11 +86,21 @@ fn an_old_bug_is_confirmed_only_if_the_plan_has_a_race() {
 }
 
 #[test]
-fn a_violation_that_does_not_recur_is_rare_unless_it_is_harmful() {
-    assert_eq!(result([plan(&[1, 0, 0], &[0; 3])]).0, Undecided);
-    assert_eq!(result([plan(&[1, 0, 0, 0], &[0; 4])]), (Rare, false));
-    assert_eq!(result([plan(&[1, 0, 0, 1], &[0; 4])]).0, Undecided);
-    let once = |anomaly| result([plan_with(anomaly, &[1, 0, 0, 0], &[0; 4])]);
+fn a_violation_that_does_not_recur_is_rare_unless_it_is_harm_or_its_invariant_held() {
+    assert_eq!(
+        result([plan(&[1, 0, 0], &[0; 3]), same_invariant()]).0,
+        Undecided
+    );
+    assert_eq!(result([plan(&[1, 0, 0, 0], &[0; 4])]), (Undecided, true));
+    assert_eq!(
+        result([plan(&[1, 0, 0, 0], &[0; 4]), same_invariant()]),
+        (Rare, false)
+    );
+    assert_eq!(
+        result([plan(&[1, 0, 0, 1], &[0; 4]), same_invariant()]).0,
+        Undecided
+    );
+    let once = |anomaly| result([plan_with(anomaly, &[1, 0, 0, 0], &[0; 4]), same_invariant()]);
     assert_eq!(once("lost-write"), (Undecided, true));
     assert_eq!(once("nonce-reused"), (Undecided, true));
 }
@@ -136,11 +159,90 @@ fn a_trial_that_left_the_invariant_unchecked_is_not_clean() {
 }
 
 #[test]
-fn harm_under_another_plan_excuses_nothing() {
-    let leak = |candidate: &[u64], previous: &[u64]| plan_with("clear-value", candidate, previous);
-    let (new, old) = ([1, 0, 1, 0, 0, 0], || leak(&[1; 4], &[1; 4]));
-    assert_eq!(result([leak(&new, &[0; 5]), old()]).0, Undecided);
-    assert_eq!(result([leak(&new, &[0, 0, 0, 0, 1]), old()]).0, PreExisting);
+fn old_harm_is_tested_against_the_rate_of_its_own_plan() {
+    let leak = |candidate: &[u64], previous: &[u64]| {
+        recorded(
+            SampleOrigin::Recorded,
+            plan_with("clear-value", candidate, previous),
+        )
+    };
+    let decided = |candidate: &[u64], previous: &[u64]| {
+        let evidence = BuildEvidence::new(
+            vec![leak(candidate, previous), leak(&[], &[1; 4])],
+            true,
+            20,
+        );
+        let first = evidence.comparisons().next().unwrap();
+        (first.result, first.next)
+    };
+    let once = [&[1][..], &[0; 99]].concat();
+    for previous in [&[0; 20][..], &once] {
+        assert_eq!(decided(&[1], previous), (Undecided, Some(Candidate(5))));
+        assert_eq!(
+            decided(&[1, 0, 0, 0, 0], previous),
+            (Undecided, Some(Candidate(1)))
+        );
+        assert_eq!(decided(&[1, 0, 0, 0, 0, 0], previous), (PreExisting, None));
+        assert_eq!(decided(&[1, 1], previous), (Undecided, Some(Pair)));
+    }
+}
+
+#[test]
+fn only_trials_of_one_process_confirm_a_regression() {
+    let once = [&[1][..], &[0; 19]].concat();
+    let mut elsewhere = recorded(SampleOrigin::Planned, plan(&[1; 10], &once));
+    assert_eq!(result([elsewhere.clone()]), (Undecided, true));
+    let mut here = elsewhere.clone();
+    here.previous.extend(plan(&[], &[0; 9]).previous);
+    assert_eq!(result([here]).0, Regression);
+    // This host makes the old bug frequent, or more widespread.
+    elsewhere.previous.extend(plan(&[], &[1; 3]).previous);
+    assert_eq!(result([elsewhere]), (PreExisting, false));
+    assert_eq!(
+        result([recorded(SampleOrigin::Planned, plan(&[40; 9], &[2; 9]))]),
+        (Undecided, true)
+    );
+}
+
+#[test]
+fn an_inherited_record_excuses_only_what_the_previous_release_still_has() {
+    let loss = |candidate: &[u64], own: &[u64]| {
+        let mut plan = recorded(
+            SampleOrigin::Inherited,
+            plan_with("lost-write", candidate, &[1; 20]),
+        );
+        plan.previous
+            .extend(plan_with("lost-write", &[], own).previous);
+        plan
+    };
+    let elsewhere = || plan_with("lost-write", &[], &[1]);
+    assert_eq!(result([loss(&[1], &[1])]), (PreExisting, false));
+    assert_eq!(
+        result([loss(&[1, 0, 0, 0, 0, 0, 0, 0], &[0; 8])]),
+        (Undecided, true)
+    );
+    assert_eq!(result([loss(&[1], &[0]), elsewhere()]), (Undecided, true));
+    assert_eq!(result([loss(&[1; 7], &[0; 7]), elsewhere()]).0, Regression);
+}
+
+#[test]
+fn a_trial_that_ended_at_its_finding_proves_nothing_else() {
+    let mut both = plan(&[1], &[0; 8]);
+    let mut record = trial("1", &["lost-write"]);
+    record.is_incomplete = true;
+    let cut = BuildSample {
+        origin: SampleOrigin::Confirmation,
+        ..BuildSample::of(&record)
+    };
+    both.candidate.extend(vec![cut; 8]);
+    let evidence = BuildEvidence::new(vec![both], true, 20);
+    let all = evidence
+        .comparisons()
+        .map(|one| (one.result, one.candidate.trials, one.failure.is_some()));
+    assert_eq!(
+        Vec::from_iter(all),
+        [(Undecided, 1, false), (Regression, 9, false)]
+    );
 }
 
 #[test]

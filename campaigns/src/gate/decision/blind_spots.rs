@@ -1,17 +1,15 @@
 //! Collects the blind spots of a gate.
 
-use keyquake_invariants::label;
 use keyquake_results::counted;
-use keyquake_trials::clock;
 use keyquake_trials::situations::SITUATIONS;
 
 use crate::compare::evidence::BuildEvidence;
-use crate::compare::samples::{BuildSample, PlanRole, PlanSamples};
+use crate::compare::samples::{PlanRole, PlanSamples};
 use crate::findings::known::KnownFindings;
 use crate::gate::blind_spot::BlindSpot;
 use crate::gate::log::RANDOM;
 use crate::gate::report::{PlanLine, PlanResult};
-use crate::gate::session::GateWork;
+use crate::gate::session::{GateWork, OF_PREVIOUS};
 use crate::gate::status::{PlanStatus, status};
 
 const ENTIRE_PLAN: &str = "The entire plan";
@@ -50,23 +48,30 @@ pub fn collect(
                 } else {
                     owner
                 };
-                all.push(BlindSpot::of_finding(
-                    &plan.name,
-                    ENTIRE_PLAN,
-                    owner,
-                    (bug.signature.id(), bug.title.clone()),
-                ));
+                all.push(BlindSpot::of_finding(&plan.name, ENTIRE_PLAN, owner, bug));
             } else if plan.conclusive() > 0 {
                 all.extend(unreached(plan));
-                all.extend(always_violated(
-                    plan,
-                    owner,
-                    (!evidence.has_previous()).then_some(known),
-                ));
+                let recorded = Vec::from_iter(
+                    plan.previous
+                        .iter()
+                        .filter(|one| one.origin.is_recorded())
+                        .cloned(),
+                );
+                all.extend(if recorded.is_empty() {
+                    let old = plan.with_old_findings((!evidence.has_previous()).then_some(known));
+                    BlindSpot::of_frequent(&plan.name, &old, owner)
+                } else {
+                    BlindSpot::of_frequent(&plan.name, &recorded, OF_PREVIOUS)
+                });
             }
         }
     }
     all.extend(work.outline.blind_spots.clone());
+    for one in &mut all {
+        one.is_encryption |= work
+            .chosen(&one.plan)
+            .is_some_and(|plan| plan.is_about_encryption);
+    }
     merged(all)
 }
 
@@ -87,44 +92,6 @@ fn unreached(plan: &PlanSamples) -> impl Iterator<Item = BlindSpot> {
             };
             BlindSpot::new(&plan.name, &one.title, &reason)
         })
-}
-
-/// Returns the checks that fail in every trial, so that a new bug with the same symptom would change nothing. Without
-/// a previous release, `accepted` has the old findings.
-fn always_violated(
-    plan: &PlanSamples,
-    owner: &str,
-    accepted: Option<&KnownFindings>,
-) -> Vec<BlindSpot> {
-    let mut all = Vec::new();
-    let Some(sample) = plan.current().find(|one| one.gap.is_none()) else {
-        return all;
-    };
-    for (found, violation) in sample.violations() {
-        let is_always = |trials: &[BuildSample]| {
-            trials.iter().any(|one| one.extent(violation) > 0)
-                && trials
-                    .iter()
-                    .all(|one| one.extent(violation) > 0 || one.gap.is_some())
-        };
-        let is_old = match accepted {
-            Some(known) => known.accepts(found, &sample.occurrences, clock::local().date()),
-            None => is_always(&plan.previous),
-        };
-        if is_old && is_always(&plan.candidate) {
-            let what = format!("Similar violations of {}", label(&found.invariant));
-            all.push(BlindSpot {
-                workloads: Vec::from_iter(violation.workload.clone()),
-                ..BlindSpot::of_finding(
-                    &plan.name,
-                    &what,
-                    owner,
-                    (found.signature.id(), found.title.clone()),
-                )
-            });
-        }
-    }
-    all
 }
 
 /// Combines the blind spots that differ only in their workloads.

@@ -43,9 +43,26 @@ pub fn lines(
         let is_replacement =
             |one: &GateTrial| one.is_replaced && one.is_current() && one.plan == samples.plan;
         let is_replaced = work.log.iter().any(is_replacement);
-        let Some((line, problem)) = of_plan(plan, evidence.has_previous(), is_replaced) else {
+        let Some((mut line, problem)) = of_plan(plan, evidence.has_previous(), is_replaced) else {
             continue;
         };
+        // The regression may have been confirmed under another form or plan.
+        let forms = evidence
+            .plans()
+            .iter()
+            .filter(|other| other.samples.name == samples.name && samples.name != RANDOM);
+        if forms
+            .chain([plan])
+            .flat_map(|form| &form.comparisons)
+            .any(|one| {
+                one.result >= ComparisonResult::Undecided
+                    && evidence
+                        .regressions()
+                        .any(|known| known.has_symptom_of(one))
+            })
+        {
+            line.result = PlanResult::Regression;
+        }
         if !is_replaced {
             mark_seen(&samples.name);
         }
@@ -161,7 +178,7 @@ fn of_plan(
         Problem::new(ProblemKind::Inconclusive, &samples.name, text, Some(run))
     };
     let (mut stopped_by, mut unreached) = (None, None);
-    let (mut result, problem) = match status(samples, has_previous) {
+    let (result, problem) = match status(samples, has_previous) {
         PlanStatus::NotRun => return None,
         PlanStatus::Tested => (PlanResult::Tested, None),
         _ if is_tolerated => (PlanResult::Tolerated, None),
@@ -208,13 +225,6 @@ fn of_plan(
             (PlanResult::Inconclusive, Some(problem))
         }
     };
-    if plan
-        .comparisons
-        .iter()
-        .any(|one| one.result == ComparisonResult::Regression)
-    {
-        result = PlanResult::Regression;
-    }
     let gap = samples.current().rev().find_map(|one| one.gap.as_ref());
     let reason = match &stopped_by {
         Some(bug) => Some(format!("{bug} stops the plan")),

@@ -4,8 +4,9 @@ use keyquake_findings::shortened;
 use keyquake_invariants::label_leading;
 use keyquake_judge::Verdict;
 
+use super::blind_spots;
 use crate::campaign::section::{LinkedText, Section};
-use crate::compare::symptom::{ComparisonResult, Occurrences};
+use crate::compare::symptom::ComparisonResult;
 use crate::gate::compared::ComparedFinding;
 use crate::gate::report::{
     AcceptedFinding, BuildTally, GateReport, PlanLine, PlanResult, Problem, ProblemKind,
@@ -32,7 +33,7 @@ pub fn section_label(problem: &Problem) -> Option<&'static str> {
 }
 
 /// Returns the tables that follow those sections.
-pub fn overview(report: &GateReport) -> [Section; 9] {
+pub fn overview(report: &GateReport) -> [Section; 10] {
     // The summary reports once that time ran out, and the other tables show what is left to do.
     let problems = (report.problems.iter())
         .filter(|one| section_label(one).is_none() && !one.needs_time)
@@ -53,18 +54,9 @@ pub fn overview(report: &GateReport) -> [Section; 9] {
             until,
         ]
     };
-    let compared = |title, is_listed: fn(&ComparedFinding) -> bool| {
-        let rows = report
-            .compared
-            .iter()
-            .filter(|one| is_listed(one))
-            .map(compared_row);
-        Section::new(
-            title,
-            &["finding", "title", "plan", "candidate", "previous"],
-            rows,
-        )
-    };
+    let heads = &["finding", "title", "plan", "candidate", "previous"];
+    let compared =
+        |title, result| Section::new(title, heads, report.findings(result).map(compared_row));
     [
         Section::new("Problems", &["subject", "problem", "run"], problems),
         Section::new(
@@ -72,10 +64,12 @@ pub fn overview(report: &GateReport) -> [Section; 9] {
             &["warning"],
             report.warnings.iter().map(|text| vec![text.clone()]),
         ),
-        compared("Findings that may be new", |one| {
-            one.result == ComparisonResult::Rare
-                || one.result == ComparisonResult::Undecided && one.previous.shown == 0
-        }),
+        compared("Undecided findings", ComparisonResult::Undecided),
+        Section::new(
+            "Findings that may be new",
+            heads,
+            rare_rows(report).into_iter(),
+        ),
         Section::new(
             "Waived findings",
             &[
@@ -96,21 +90,8 @@ pub fn overview(report: &GateReport) -> [Section; 9] {
                 )
             }),
         ),
-        Section::new(
-            "Blind spots",
-            &["plan", "not tested", "because"],
-            report.blind_spots.iter().map(|one| {
-                vec![
-                    one.plan.clone(),
-                    one.subject(),
-                    shortened(&one.reason, SHOWN),
-                ]
-            }),
-        ),
-        compared("Pre-existing findings", |one| {
-            one.result == ComparisonResult::PreExisting
-                || one.result == ComparisonResult::Undecided && one.previous.shown > 0
-        }),
+        blind_spots::by_cause(&report.blind_spots),
+        compared("Pre-existing findings", ComparisonResult::PreExisting),
         Section::new(
             "Accepted findings that occurred",
             &["finding", "violates", "reason", "until"],
@@ -178,13 +159,29 @@ fn tally(tally: &BuildTally) -> String {
         .unwrap_or_else(|| "–".to_owned())
 }
 
+/// Returns one row for the rare findings of each trial, because they probably have one cause.
+fn rare_rows(report: &GateReport) -> Vec<Vec<String>> {
+    let mut rows: Vec<(&String, Vec<String>)> = Vec::new();
+    for one in report.findings(ComparisonResult::Rare) {
+        match rows.iter_mut().find(|(run, _)| **run == one.run) {
+            Some((_, row)) => row[0] += &format!(", {}", one.id),
+            None => rows.push((&one.run, compared_row(one))),
+        }
+    }
+    rows.into_iter().map(|(_, row)| row).collect()
+}
+
 fn compared_row(finding: &ComparedFinding) -> Vec<String> {
     let mut notes = vec![finding.severity.to_string()];
     let flags = [
-        (finding.result == ComparisonResult::Undecided, "undecided"),
         (finding.result == ComparisonResult::Rare, "rare"),
         (finding.is_accepted, "accepted"),
-        (finding.is_cut_short, "comparison cut short"),
+        (
+            finding.has_old_id
+                && finding.previous.shown == 0
+                && finding.result != ComparisonResult::PreExisting,
+            "a new symptom of an old finding",
+        ),
     ];
     notes.extend(
         flags
@@ -192,10 +189,6 @@ fn compared_row(finding: &ComparedFinding) -> Vec<String> {
             .filter(|(is_set, _)| *is_set)
             .map(|(_, note)| (*note).to_owned()),
     );
-    let trials = |build: Occurrences| match build.trials {
-        0 => "–".to_owned(),
-        trials => format!("{} of {trials}", build.shown),
-    };
     let elsewhere = if finding.is_known_from_another_plan() {
         ", but under another plan"
     } else {
@@ -205,8 +198,8 @@ fn compared_row(finding: &ComparedFinding) -> Vec<String> {
         finding.id.clone(),
         format!("{} ({})", finding.headline(), notes.join("; ")),
         finding.plan.clone(),
-        trials(finding.candidate),
-        trials(finding.previous) + elsewhere,
+        finding.candidate.to_string(),
+        finding.previous.to_string() + elsewhere,
     ]
 }
 

@@ -1,102 +1,72 @@
-//! Chooses the form of each built-in plan from the log.
+//! Chooses the form of each built-in plan, from the record or else from the log.
 
-use keyquake_trials::clock;
 use keyquake_trials::progress::print_timestamped;
 
 use super::GateQueue;
 use crate::campaign::nightly::TRIAL_OVERHEAD;
-use crate::compare::samples::BuildSide;
-use crate::gate::blind_spot::BlindSpot;
-use crate::gate::log::{GateTrial, form_digest};
-use crate::gate::strength::{FormChoice, choose};
-use crate::gate::suite::PlanForms;
+use crate::gate::log::form_digest;
+use crate::gate::session::OF_PREVIOUS;
+use crate::gate::strength::choose;
 
 impl GateQueue<'_> {
-    pub(super) fn choose_form(&mut self, position: usize) -> anyhow::Result<()> {
-        let Some(forms) = self.plans[position].plan.forms.clone() else {
-            return Ok(());
+    /// Returns whether the form has changed.
+    pub(super) fn choose_form(&mut self, position: usize) -> anyhow::Result<bool> {
+        let queued = &mut self.plans[position];
+        let (plan, has_previous) = (&queued.plan, self.evidence.has_previous());
+        let Some(forms) = &plan.forms else {
+            return Ok(false);
         };
-        let (name, has_previous) = (
-            self.plans[position].plan.name.clone(),
-            self.work.outline.has_previous(),
-        );
-        let (today, known) = (clock::local().date(), self.known.read());
-        // The old bugs are those of the previous release, or else the accepted findings of the candidate.
-        let side = if has_previous {
-            BuildSide::Previous
-        } else {
-            BuildSide::Candidate
+        let accepted = (!has_previous).then_some(self.known.read());
+        let all = self.evidence.plans().iter().map(|one| &one.samples);
+        let own = all.filter(|one| one.name == plan.name);
+        let choice = match &plan.recorded {
+            Some(choice) => choice.clone(),
+            None => choose(forms, 1, |form| {
+                let digest = plan
+                    .in_form(form)
+                    .and_then(|plan| form_digest(&plan, form))
+                    .ok();
+                let samples = own.clone().find(|one| Some(&one.plan) == digest.as_ref());
+                samples
+                    .map(|one| one.with_old_findings(accepted))
+                    .unwrap_or_default()
+            })?,
         };
-        let with_old_findings = |one: &GateTrial| {
-            let mut sample = one.sample();
-            sample.occurrences.retain(|found| {
-                has_previous || known.accepts(found, &one.trial.occurrences, today)
-            });
-            sample
-        };
-        let choice = choose(&forms, |form| {
-            let own = self
-                .work
-                .log
-                .iter()
-                .filter(|one| one.name == name && one.side == side);
-            let in_form = own.filter(|one| one.form.as_ref().is_none_or(|other| other == form));
-            in_form.map(with_old_findings).collect()
-        })?;
-        let (queued, slot) = (
-            &mut self.plans[position],
-            &mut self.schedule.slots[position],
-        );
-        let plan = queued.plan.in_form(&choice.form)?;
-        if queued.form != choice.form {
-            (queued.form, queued.first, slot.must_repeat) = (choice.form.clone(), None, false);
-        }
-        let needs_trials = !forms.steps().is_empty() && (has_previous || !choice.form.is_empty());
-        slot.trials_for_choice = if needs_trials { choice.trials } else { 0 };
-        slot.time = plan.time + TRIAL_OVERHEAD;
-        let builds_differ = self.identities.candidate.parts != self.identities.previous.parts;
-        let chosen = &mut self.work.plans[position];
-        chosen.plan = form_digest(&plan, &choice.form)?;
-        chosen.situations = Vec::from_iter(forms.situations(&choice.form, &plan, builds_differ));
-        self.work.plans[position].blind_spots = self.blind_spots(&name, &forms, choice);
-        Ok(())
-    }
-
-    pub(super) fn announce_blind_spots(&self, position: usize, before: &[BlindSpot]) {
-        let chosen = &self.work.plans[position];
-        for one in chosen
-            .blind_spots
-            .iter()
-            .filter(|one| !before.contains(one))
-        {
-            print_timestamped(format_args!(
-                "weakening {} because of {}; omitted: {}",
-                chosen.name,
-                one.finding.as_deref().unwrap_or_default(),
-                one.subject()
-            ));
-        }
-    }
-
-    fn blind_spots(&self, name: &str, forms: &PlanForms, choice: FormChoice) -> Vec<BlindSpot> {
-        let owner = if self.work.outline.has_previous() {
-            "the previous release has"
+        let owner = if has_previous {
+            OF_PREVIOUS
         } else {
             "you accepted"
         };
-        let spots = choice
-            .causes
-            .into_iter()
-            .filter_map(|(weakening, obstacle)| {
-                let step = forms
-                    .steps()
-                    .iter()
-                    .find(|step| step.name == weakening.step)?;
-                Some(BlindSpot {
-                    workloads: Vec::from_iter(weakening.workload),
-                    ..BlindSpot::of_finding(name, &step.omits, owner, obstacle.finding)
-                })
-            });
-        spots.collect()
+        let builds_differ = self.identities.candidate.parts != self.identities.previous.parts;
+        let chosen = plan.chosen(&choice, owner, builds_differ)?;
+        let slot = &mut self.schedule.slots[position];
+        // A trial of a stronger form counts as a round.
+        let elsewhere = own
+            .filter(|one| one.plan != chosen.plan && one.conclusive() > 0)
+            .count();
+        slot.rounds = if plan.is_repeatable {
+            1
+        } else {
+            self.rounds.saturating_sub(elsewhere)
+        };
+        slot.time = plan.in_form(&choice.form)?.time + TRIAL_OVERHEAD;
+        let before = std::mem::replace(&mut self.work.plans[position], chosen);
+        let added = self.work.plans[position]
+            .blind_spots
+            .iter()
+            .filter(|one| !before.blind_spots.contains(one));
+        for one in added.filter(|_| plan.recorded.is_none()) {
+            let finding = one.finding.as_deref().unwrap_or_default();
+            print_timestamped(format_args!(
+                "weakening {} because of {finding}; omitted: {}",
+                one.plan,
+                one.subject()
+            ));
+        }
+        let has_changed = queued.form != choice.form;
+        if has_changed {
+            (queued.form, queued.first, slot.must_repeat) = (choice.form, None, false);
+        }
+        Ok(has_changed)
     }
 }

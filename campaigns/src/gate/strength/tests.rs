@@ -4,12 +4,13 @@ use keyquake_plan::{Encryption, RuntimeName};
 use keyquake_workloads::WorkloadOptions;
 
 use super::*;
+use crate::compare::symptom::USUAL_LEAD;
 use crate::findings::tracked::tests::trial;
 use crate::gate::suite::{SuiteOptions, suite};
 
 const LISTS: &str = "append over resp";
 
-fn forms(name: &str) -> PlanForms {
+pub fn forms(name: &str) -> PlanForms {
     let system = "elastickv".parse().unwrap();
     let options = SuiteOptions {
         system,
@@ -28,6 +29,7 @@ fn found(anomaly: &str, workload: Option<&str>) -> FindingOccurrence {
     let mut found = BuildSample::of(&trial("", &[anomaly]))
         .occurrences
         .remove(0);
+    found.invariant = "DUR".to_owned();
     found.violations[0].workload = workload.map(str::to_owned);
     found
 }
@@ -42,7 +44,7 @@ fn sample(occurrences: Vec<FindingOccurrence>) -> BuildSample {
 /// Returns the chosen steps for a store that has the same findings in every trial of a plan.
 fn chosen(name: &str, store: impl Fn(&Plan) -> Vec<FindingOccurrence>) -> Vec<String> {
     let forms = forms(name);
-    let choice = choose(&forms, |form| {
+    let choice = choose(&forms, 1, |form| {
         vec![sample(store(&forms.plan(form).unwrap())); 2]
     })
     .unwrap();
@@ -60,7 +62,10 @@ fn steps_after(name: &str, trials: &[BuildSample]) -> usize {
             vec![]
         }
     };
-    choose(&forms(name), trials_of).unwrap().form.len()
+    choose(&forms(name), USUAL_LEAD, trials_of)
+        .unwrap()
+        .form
+        .len()
 }
 
 fn lists(plan: &Plan) -> &WorkloadOptions {
@@ -109,43 +114,38 @@ fn encryption_is_dropped_for_a_crash_but_not_for_a_failed_audit() {
 }
 
 #[test]
-fn rare_findings_and_single_outages_weaken_nothing() {
-    for (anomaly, violated, valid, is_weakened) in [
-        ("lost", 1, 1, true),
-        ("lost", 1, 2, false),
-        ("unavailable", 1, 0, false),
-        ("unavailable", 2, 0, true),
-    ] {
+fn a_record_weakens_a_plan_only_for_a_usual_finding() {
+    for (violated, valid, steps) in [(2, 0, 0), (3, 0, 1), (11, 20, 0), (12, 9, 1)] {
         let trials = [
-            vec![sample(vec![found(anomaly, None)]); violated],
+            vec![sample(vec![found("lost", None)]); violated],
             vec![sample(vec![]); valid],
         ]
         .concat();
         assert_eq!(
-            steps_after("concurrency", &trials) > 0,
-            is_weakened,
-            "{anomaly} {violated} {valid}"
+            steps_after("concurrency", &trials),
+            steps,
+            "{violated} {valid}"
         );
     }
 }
 
 #[test]
-fn a_long_comparison_does_not_change_the_form() {
-    let (valid, violated) = (sample(vec![]), sample(vec![found("lost", None)]));
-    for (first, later, steps) in [(&valid, &violated, 0), (&violated, &valid, 1)] {
-        let trials = [
-            vec![first.clone(); DECIDING_TRIALS],
-            vec![later.clone(); 100],
-        ]
-        .concat();
-        assert_eq!(steps_after("concurrency", &trials), steps);
+fn a_finding_that_the_plan_does_not_look_for_weakens_it_only_by_ending_it() {
+    let mut record = trial("1", &["wrong-rejection"]);
+    record.occurrences[0].invariant = "ROL-REFUSE".to_owned();
+    for (is_incomplete, steps) in [(false, 0), (true, 1)] {
+        record.is_incomplete = is_incomplete;
+        assert_eq!(
+            steps_after("kill-during-rotation", &vec![BuildSample::of(&record); 8]),
+            steps
+        );
     }
 }
 
 #[test]
 fn a_plan_keeps_at_least_one_workload() {
     let forms = forms("followers");
-    let choice = choose(&forms, |form| {
+    let choice = choose(&forms, 1, |form| {
         let labels = forms
             .plan(form)
             .unwrap()
@@ -158,16 +158,4 @@ fn a_plan_keeps_at_least_one_workload() {
         forms.plan(&choice.unwrap().form).unwrap().workloads.len(),
         1
     );
-}
-
-#[test]
-fn a_workload_is_removed_only_for_a_repeated_finding() {
-    let stale = FindingOccurrence {
-        severity: keyquake_findings::Severity::Consistency,
-        ..found("stale-read", Some(LISTS))
-    };
-    for (trials, steps) in [(1, 0), (2, 1)] {
-        let trials = vec![sample(vec![stale.clone()]); trials];
-        assert_eq!(steps_after("followers", &trials), steps);
-    }
 }

@@ -79,7 +79,7 @@ proptest! {
             _ => harmful.trial.occurrences.extend(found),
         }
         plan.candidate.insert(position.index(plan.candidate.len()), harmful);
-        for sample in &mut plan.previous {
+        for sample in plans.iter_mut().flat_map(|plan| &mut plan.previous) {
             sample.trial.occurrences.retain(|one| one.anomaly != HARM[harm]);
         }
         let mut work = compared_suite(plans);
