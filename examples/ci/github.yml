@@ -12,6 +12,9 @@ on:
     # Pull requests and tags can read the caches of the default branch, but not each other's.
     branches: [main]
     tags: ["**"]
+  # Each night, the job first records the previous release, so that gates know its old bugs.
+  schedule:
+    - cron: "17 1 * * *"
 
 permissions:
   contents: read
@@ -23,11 +26,12 @@ env:
   # The tag, commit or origin/BRANCH of the last version that passed the gate or was deployed. The nearest tag
   # may have failed the gate, and its regressions would then count as old bugs.
   PREVIOUS_RELEASE: ""
+  RECORD: ${{ github.event_name == 'schedule' && '2h' || '' }}
 
 jobs:
   gate:
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: ${{ github.event_name == 'schedule' && 210 || 90 }}
     steps:
       - uses: actions/checkout@v6
         with:
@@ -66,6 +70,19 @@ jobs:
           git worktree add --detach "$checkout" "$previous"
           go build -C "$checkout" -trimpath -buildvcs=false -o "$PWD/old" .
           git worktree remove --force "$checkout"
+      - uses: actions/cache/restore@v5
+        id: record
+        with:
+          path: results/runs/.gate-record
+          key: record-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: record-
+      - name: Record the previous release
+        run: test -z "$RECORD" || keyquake gate --system elastickv --binary ./old --record "$RECORD"
+      - uses: actions/cache/save@v5
+        if: always() && env.RECORD != '' && steps.record.outcome == 'success'
+        with:
+          path: results/runs/.gate-record
+          key: ${{ steps.record.outputs.cache-primary-key }}
       # A rerun continues from the earlier trials. If it started over, retrying could pass an intermittent regression.
       - uses: actions/cache/restore@v5
         id: trials

@@ -12,11 +12,20 @@
 # The cache remembers what blocked a commit. Configure a distributed cache, or send the `keyquake` job to a single runner.
 # Protected refs have their own caches, so protect the release tags if the default branch is protected.
 #
+# Add a nightly pipeline schedule for the default branch. Its job first records the previous release, so that gates know
+# its old bugs. Merge requests share the record's cache, so anyone who can run a pipeline can replace the record.
+#
 # Set these project variables, and leave them unprotected so that merge requests can read them:
 #   KEYQUAKE       the URL of keyquake's Git repository
 #   KEYQUAKE_REV   one of its commit hashes
 .keyquake:
+  variables:
+    RECORD_POLICY: pull
   rules:
+    - if: $CI_PIPELINE_SOURCE == "schedule"
+      variables:
+        RECORD: 2h
+        RECORD_POLICY: pull-push
     - if: $CI_PIPELINE_SOURCE == "merge_request_event"
     - if: $CI_COMMIT_TAG
     - if: $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
@@ -53,8 +62,8 @@ keyquake:
   extends: .keyquake
   stage: test
   image: rust:1
-  timeout: 90 minutes
-  # Both caches are saved even if the gate fails.
+  timeout: 210 minutes
+  # The caches are saved even if the gate fails.
   cache:
     - key: keyquake-$KEYQUAKE_REV
       when: always
@@ -67,12 +76,19 @@ keyquake:
       when: always
       paths:
         - results/runs/.gate-cache
+    - key: keyquake-record
+      policy: $RECORD_POLICY
+      unprotect: true
+      when: always
+      paths:
+        - results/runs/.gate-record
   script:
     - |
       test -x .keyquake/bin/keyquake || cargo install --locked --root .keyquake \
           --git "${KEYQUAKE:?set it to the URL of the keyquake repository}" \
           --rev "${KEYQUAKE_REV:?set it to a commit hash of keyquake}"
     - export PATH="$PWD/.keyquake/bin:$PATH"
+    - test -z "$RECORD" || keyquake gate --system elastickv --binary ./old --record "$RECORD"
     - keyquake gate --system elastickv --binary ./new --previous-binary ./old
   # A job has only one archive. If that exceeded GitLab's default limit of 100 MB, the report would be lost too.
   after_script:

@@ -289,6 +289,20 @@ fn a_job_succeeds_only_if_the_gate_does() {
 }
 
 #[test]
+fn a_nightly_job_records_the_previous_release_before_its_gate() {
+    for service in SERVICES {
+        let mut job = Job::new(service, r#"echo "$@" >>calls"#);
+        job.env.push(("RECORD", "2h".to_owned()));
+        assert_eq!(job.run(), 0);
+        assert_eq!(
+            job.read("calls"),
+            "gate --system elastickv --binary ./old --record 2h\n\
+             gate --system elastickv --binary ./new --previous-binary ./old\n"
+        );
+    }
+}
+
+#[test]
 fn only_the_named_release_is_compared_with() {
     for service in SERVICES {
         let mut job = Job::new(service, "");
