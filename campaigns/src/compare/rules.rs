@@ -52,6 +52,7 @@ impl SymptomCase<'_> {
             () if self.is_usual() || self.is_single_stop() || one.to_refute == 0 => {
                 (PreExisting, None)
             }
+            () if self.looks_no_worse() => (PreExisting, Some(self.next_step())),
             () if one.previous.is_always() => (Undecided, Some(Previous)),
             () => (Undecided, Some(self.next_step())),
         };
@@ -91,6 +92,12 @@ impl SymptomCase<'_> {
         let previous = self.one.previous;
         previous.leads_by(USUAL_LEAD)
             || previous.is_always() && (self.plan.is_repeatable || self.pooled.is_deterministic)
+    }
+
+    /// Both builds have the symptom under this plan, and the trials speak against a rise. If time runs out before they
+    /// refute it, blocking would reject most builds of a store that has many intermittent bugs.
+    fn looks_no_worse(&self) -> bool {
+        self.one.previous.shown > 0 && self.one.suspicion < 1.0 && !self.one.candidate.is_always()
     }
 
     /// The previous release runs only if the candidate looks worse, or if the symptom recurs and its old rate is unknown.

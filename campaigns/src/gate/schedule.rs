@@ -8,7 +8,7 @@ use super::status::{PlanStatus, status};
 use crate::compare::evidence::{BuildEvidence, PlanEvidence};
 use crate::compare::rules::SUSPECT;
 use crate::compare::samples::{BuildSide, PlanRole, PlanSamples, SampleOrigin};
-use crate::compare::symptom::{NextStep, SymptomComparison};
+use crate::compare::symptom::{ComparisonResult, NextStep, SymptomComparison};
 
 /// Trials that the decision does not need must end within this share of the time limit. The rest is reserved for
 /// comparing what they find.
@@ -313,6 +313,7 @@ fn for_comparison(one: &SymptomComparison, running: [usize; 2]) -> Option<Wish> 
             Need::Last,
             1.0 / (2 + one.previous.trials + previous) as f64,
         ),
+        _ if one.result < ComparisonResult::Undecided => (Need::Last, one.suspicion),
         _ if is_suspect => (Need::Confirmation, one.suspicion),
         _ => (Need::Blocking, one.suspicion),
     };

@@ -176,6 +176,7 @@ fn compared_row(finding: &ComparedFinding) -> Vec<String> {
     let flags = [
         (finding.result == ComparisonResult::Rare, "rare"),
         (finding.is_accepted, "accepted"),
+        (finding.is_cut_short, "comparison cut short"),
         (
             finding.has_old_id
                 && finding.previous.shown == 0
