@@ -9,7 +9,7 @@
 //! - Neither a fault nor a node that serves nothing lowers the limit.
 //! - Regardless of the limit, every workload keeps sending requests to every node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -31,6 +31,8 @@ const ATTEMPTS_PER_BOUND: u32 = 5;
 /// During a fault, a node that has served no request for this long may be affected by it. This is well below the length
 /// of a stall, so that a reader can show in time whether the node still responds.
 const UNRESPONSIVE_AFTER: Duration = Duration::from_millis(200);
+/// The interval between a workload's operations while it is limited. Without any, an outage would have no observed end.
+pub(crate) const LIMITED_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The limits that the workloads of a run share. Clones share the same state.
 #[derive(Clone)]
@@ -54,6 +56,7 @@ struct Limits {
     skipped: u64,
     next_id: u64,
     write_limit: Option<u64>,
+    awaited: BTreeSet<u16>,
 }
 
 impl Limits {
@@ -84,6 +87,16 @@ impl Backoff {
 
     pub(crate) fn write_limit(&self) -> Option<u64> {
         self.limits().write_limit
+    }
+
+    /// Makes all other workloads skip most of their arrivals. An empty set ends that.
+    pub fn slow_all_but(&self, workloads: BTreeSet<u16>) {
+        self.limits().awaited = workloads;
+    }
+
+    pub(crate) fn is_slowed(&self, workload: u16) -> bool {
+        let awaited = &self.limits().awaited;
+        !awaited.is_empty() && !awaited.contains(&workload)
     }
 
     /// Returns the counts since the previous call.

@@ -15,7 +15,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::backoff::Backoff;
+use crate::backoff::{Backoff, LIMITED_INTERVAL};
 use crate::deadline::time_left;
 use crate::generator::{Purpose, below, stream};
 use crate::logical_client::{ClientContext, LogicalClient};
@@ -39,7 +39,7 @@ impl Readers {
     pub(crate) fn start(
         options: &WorkloadOptions,
         context: &Arc<ClientContext>,
-        backoff: Option<&Backoff>,
+        limits: &Backoff,
         seed: u64,
         keys_end: Key,
         (start, planned_end): (Instant, Instant),
@@ -58,7 +58,8 @@ impl Readers {
                 node: (reader % u32::from(context.nodes)) as u16,
                 keys_end: keys_end.clone(),
                 options: options.clone(),
-                backoff: backoff.cloned(),
+                limits: limits.clone(),
+                workload: context.workload,
                 random,
                 start,
                 planned_end,
@@ -97,7 +98,8 @@ struct Reader {
     node: u16,
     keys_end: Arc<AtomicU64>,
     options: WorkloadOptions,
-    backoff: Option<Backoff>,
+    limits: Backoff,
+    workload: u16,
     random: ChaCha8Rng,
     start: Instant,
     planned_end: Instant,
@@ -121,16 +123,17 @@ impl Reader {
             }
             // Cap the timeout, so that a reader does not outlast the other clients.
             self.client.op_timeout = self.options.patience.min(left + self.options.op_timeout);
-            if self
-                .backoff
-                .as_ref()
-                .is_none_or(|limits| limits.admits_reader(self.node))
-            {
+            if !self.options.backoff || self.limits.admits_reader(self.node) {
                 let action = self.next_read();
                 self.client.perform(action, self.node).await?;
             }
             // The read counts toward the interval, so that a node that resumes always finds one waiting.
-            rest(self.pace.saturating_sub(now.elapsed()).min(left), &mut stop).await;
+            let pause = if self.limits.is_slowed(self.workload) {
+                LIMITED_INTERVAL
+            } else {
+                self.pace.saturating_sub(now.elapsed()).min(left)
+            };
+            rest(pause, &mut stop).await;
         }
     }
 

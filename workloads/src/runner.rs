@@ -21,7 +21,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::backoff::Backoff;
+use crate::backoff::{Backoff, LIMITED_INTERVAL};
 use crate::client::{Connect, LeaderHint};
 use crate::deadline::time_left;
 use crate::generator::{COMMANDS, Purpose, generator, stream};
@@ -157,9 +157,6 @@ pub async fn run(
     })
 }
 
-/// The interval between a workload's operations at the write limit. Without any, an outage would have no observed end.
-const LIMITED_INTERVAL: Duration = Duration::from_secs(1);
-
 struct Driver {
     options: WorkloadOptions,
     leader: Arc<dyn LeaderHint>,
@@ -237,7 +234,7 @@ impl Driver {
         let readers = Readers::start(
             &self.options,
             &context,
-            self.backoff.as_ref(),
+            &self.limits,
             self.seed,
             keys_end,
             (self.arrivals.start, self.planned_end),
@@ -317,9 +314,9 @@ impl Driver {
         let lag = now.saturating_duration_since(self.arrivals.due);
         self.arrivals.advance();
         let is_reached = |limit| self.context.recorder.acknowledged_writes() >= limit;
-        if self.limits.write_limit().is_some_and(is_reached)
-            && now < self.last_sent + LIMITED_INTERVAL
-        {
+        let is_limited = self.limits.write_limit().is_some_and(is_reached)
+            || self.limits.is_slowed(self.context.workload);
+        if is_limited && now < self.last_sent + LIMITED_INTERVAL {
             return Ok(());
         }
         self.last_sent = now;

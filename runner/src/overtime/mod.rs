@@ -1,6 +1,7 @@
 //! Keeps the clients running after the planned end of a run, until its history can decide the verdict.
 //!
-//! That takes longer if the store has an [outage](outages), or if too few [operations] have succeeded.
+//! That takes longer if the store has an [outage](outages), or if too few [operations] have succeeded. If only some
+//! workloads are affected, the others slow down. Their load would cost CPU time, and could prolong the overtime.
 
 mod operations;
 mod outages;
@@ -37,17 +38,28 @@ pub async fn overtime(
     loop {
         sleep(POLL_INTERVAL).await;
         let (now_ns, load) = (running.now_ns(), delays.load());
-        let mut suspects = outages::suspects(running, probe, planned_ns).into_iter();
-        let outage = suspects.find(|one| {
+        let suspects = outages::suspects(running, probe, planned_ns).into_iter();
+        let outages = suspects.filter(|one| {
             starts
                 .get(&one.node)
                 .is_some_and(|start_ns| limits.is_undecided(one, *start_ns, now_ns, &load))
         });
-        let reason = outage.map(|one| one.to_string()).or_else(|| {
-            let left = LIMIT.checked_sub(Duration::from_nanos(now_ns - planned_ns))?;
-            operations::shortage(running, &expectations, left).filter(|_| needs_operations)
-        });
-        let Some(reason) = reason else { return };
+        let mut reasons = Vec::from_iter(outages.map(|one| (one.workload, one.to_string())));
+        if let Some(left) = LIMIT
+            .checked_sub(Duration::from_nanos(now_ns - planned_ns))
+            .filter(|_| needs_operations)
+        {
+            reasons.extend(operations::shortages(running, &expectations, left));
+        }
+        running.load.slow_all_but(
+            reasons
+                .iter()
+                .filter_map(|(workload, _)| *workload)
+                .collect(),
+        );
+        let Some((_, reason)) = reasons.first() else {
+            return;
+        };
         if !is_announced && now_ns - planned_ns > NOTICEABLE_NS {
             is_announced = true;
             running.observer.note(&format!(

@@ -7,12 +7,13 @@ use keyquake_workloads::COMMANDS;
 
 use crate::running_cluster::RunningCluster;
 
-/// Describes the first lack of operations that the clients can make up for in the time that is `left`.
-pub(super) fn shortage(
+/// Describes each lack of operations that the clients can make up for in the time that is `left`, with the position of
+/// its workload.
+pub(super) fn shortages(
     running: &RunningCluster,
     expectations: &Expectations,
     left: Duration,
-) -> Option<String> {
+) -> Vec<(Option<u16>, String)> {
     let (workloads, live) = (&running.plan.workloads, running.recorder.snapshot());
     let unserved = running.recorder.unserved();
     let has_outage = |position: u16| {
@@ -26,7 +27,7 @@ pub(super) fn shortage(
     let mut served = (0..)
         .zip(workloads)
         .filter(|(position, options)| options.name != &COMMANDS && !has_outage(*position));
-    let of_workload = served.clone().find_map(|(position, options)| {
+    let of_workloads = served.clone().filter_map(|(position, options)| {
         let (mut ok, mut writes, mut rate) = (0, 0, 0.0);
         for (index, other) in workloads.iter().enumerate() {
             // The checker adds up the workloads of the same name in `history.kqh`.
@@ -44,17 +45,23 @@ pub(super) fn shortage(
             .saturating_sub(ok)
             .max(wanted_writes.saturating_sub(writes));
         (missing > 0 && missing as f64 <= rate * left.as_secs_f64()).then(|| {
-            format!(
-                "the {} workload has too few successful operations",
-                options.name
+            (
+                Some(position),
+                format!(
+                    "the {} workload has too few successful operations",
+                    options.name
+                ),
             )
         })
     });
-    of_workload.or_else(|| {
-        let writes: u64 = live.workloads.iter().map(|one| one.ok_writes).sum();
-        // The margin covers the arrivals that are skipped until the clients have stopped.
-        let wanted = min_writes(running.load.skipped() * 5 / 4);
-        (writes < wanted && served.next().is_some())
-            .then(|| "the reduced load has left too few successful writes".to_owned())
-    })
+    let mut all = Vec::from_iter(of_workloads);
+    let writes: u64 = live.workloads.iter().map(|one| one.ok_writes).sum();
+    // The margin covers the arrivals that are skipped until the clients have stopped.
+    if writes < min_writes(running.load.skipped() * 5 / 4) && served.next().is_some() {
+        all.push((
+            None,
+            "the reduced load has left too few successful writes".to_owned(),
+        ));
+    }
+    all
 }

@@ -24,6 +24,8 @@ const MARGIN_NS: u64 = 1_500_000_000;
 /// Requests or events that a node, or the cluster, may have stopped serving.
 pub(super) struct Suspect {
     pub node: Option<u16>,
+    /// The position of the workload whose requests are not served.
+    pub workload: Option<u16>,
     what: &'static str,
     /// The time for which the outage has been observed.
     observed: Range<u64>,
@@ -51,6 +53,7 @@ pub(super) fn suspects(running: &RunningCluster, probe: &Probe, planned_ns: u64)
         if is_suspect(stall.time.start, &overtime) && overtime.end < stall.time.end + ABANDONED_NS {
             all.push(Suspect {
                 node: Some(stall.node),
+                workload: None,
                 what: "a watch",
                 observed: stall.time,
             });
@@ -85,6 +88,7 @@ fn of_probe(gaps: &[ProbeGap], overtime: &Range<u64>) -> Vec<Suspect> {
                 let observed = since_ns..overtime.end;
                 all.push(Suspect {
                     node,
+                    workload: None,
                     what,
                     observed,
                 });
@@ -114,6 +118,7 @@ fn of_workload(
     };
     (is_due && is_sent).then_some(Suspect {
         node: one.node,
+        workload: Some(one.workload),
         what: if one.writes { WRITES } else { READS },
         observed: from_ns..if is_repeated { last_ns } else { from_ns },
     })
@@ -184,6 +189,7 @@ mod tests {
             let end = (30..200).find(|now_s| {
                 let outage = Suspect {
                     node: None,
+                    workload: None,
                     what: WRITES,
                     observed: since_s * SECOND..now_s * SECOND,
                 };
