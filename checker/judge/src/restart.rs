@@ -222,10 +222,10 @@ fn is_hidden_by_step(
         exit.node == process.node && (process.started_ns..=end_ns).contains(&exit.time_ns)
     });
     // Processes are polled, so the exit of a failed start may be recorded only after the next step has started.
-    let is_failed_start = timeline.outcomes.iter().any(|one| {
+    let is_allowed_by_start = timeline.outcomes.iter().any(|one| {
         one.facts.subject.kind == SubjectKind::Start
             && one.event.node == Some(process.node)
-            && one.is_halt_or_rejection()
+            && (one.is_halt_or_rejection() || one.facts.may_exit)
             && (process.started_ns..=process.exited_ns).contains(&one.event.time_ns)
     });
     // After an admin call that halts replicas, any node may exit at any time.
@@ -233,7 +233,7 @@ fn is_hidden_by_step(
         .outcomes
         .iter()
         .any(|one| one.event.time_ns <= end_ns && matches!(one.observed, Some(Outcome::Halts(_))));
-    !is_reported && !is_failed_start && !may_halt
+    !is_reported && !is_allowed_by_start && !may_halt
 }
 
 fn exited_during_step(process: &FailedProcess) -> Violation {

@@ -98,6 +98,9 @@ pub struct OutcomeFacts {
     /// Why the outcome was not checked, or only for failures.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub skipped: Option<Skip>,
+    /// Whether the started process may exit at any time, because it runs on data that does not belong in the cluster.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_exit: bool,
 }
 
 impl OutcomeFacts {
@@ -109,6 +112,7 @@ impl OutcomeFacts {
             log_index: None,
             key_id: None,
             skipped: None,
+            may_exit: false,
         }
     }
 }

@@ -146,6 +146,7 @@ fn outcome(event: &OutcomeEvent) -> OutcomeFacts {
     OutcomeFacts {
         key_id: None,
         skipped: None,
+        may_exit: false,
         subject: subject(&event.subject),
         log_line: log_line(&event.evidence).map(str::to_owned),
         log_index: log_index(&event.evidence),

@@ -241,7 +241,15 @@ fn an_exit_with_an_error_is_not_hidden_by_a_membership_step() {
         .fault_of("member", 0, Effective);
     let during_ns = history.events.last().unwrap().time_ns();
     history.fault_of("member", 0, Healed);
-    let run_check = |started_ns| {
+    let mut on_wrong_data = History::new();
+    on_wrong_data
+        .ok(write(1, 10))
+        .outcome("ROL-REFUSE", &["any"], "serves")
+        .about(StepSubject::start("n1"), Some(0))
+        .fault_of("member", 0, Armed)
+        .fault_of("member", 0, Effective)
+        .fault_of("member", 0, Healed);
+    let check = |history: &History, started_ns| {
         let mut expectations = small_expectations();
         expectations.member_changes.insert(
             0,
@@ -260,6 +268,14 @@ fn an_exit_with_an_error_is_not_hidden_by_a_membership_step() {
         });
         history.check_observed(&expectations, &observed)
     };
+    assert_violated(&check(&on_wrong_data, 0), "ROL-RESTART", &["exit"]);
+    for facts in on_wrong_data.facts.values_mut() {
+        if let EventFacts::Outcome(start) = facts {
+            start.may_exit = true;
+        }
+    }
+    assert_valid(&check(&on_wrong_data, 0), "ROL-RESTART");
+    let run_check = |started_ns| check(&history, started_ns);
     assert_violated(&run_check(refused_ns + 1), "ROL-RESTART", &["exit"]);
     // This is the process that refused to start. Its exit was recorded late.
     assert_valid(&run_check(0), "ROL-RESTART");

@@ -244,6 +244,7 @@ impl AdminStep<'_> {
             log_index: response.first_index.or(response.index),
             key_id: response.key_id,
             skipped: None,
+            may_exit: false,
         }
     }
 

@@ -186,7 +186,10 @@ impl Start<'_> {
                 !self.step && !tests_kms && outcome == Outcome::Serves && rule.allows(&outcome);
             if !plain {
                 let about = OutcomeSubject {
-                    facts: OutcomeFacts::of(StepSubject::start(name), log_line),
+                    facts: OutcomeFacts {
+                        may_exit: context.rollout.may_exit(node),
+                        ..OutcomeFacts::of(StepSubject::start(name), log_line)
+                    },
                     node: Some(node),
                     expected: &rule.outcomes,
                 };
