@@ -7,7 +7,7 @@ use keyquake_workloads::COMMANDS;
 
 use crate::running_cluster::RunningCluster;
 
-/// Describes each lack of operations that the clients can make up for in the time that is `left`, with the position of
+/// Describes each shortage of operations that the clients can make up for in the time that is `left`, with the position of
 /// its workload.
 pub(super) fn shortages(
     running: &RunningCluster,

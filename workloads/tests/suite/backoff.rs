@@ -139,6 +139,20 @@ async fn slow_store_serves_at_capacity_unless_the_rate_is_fixed() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_workload_slows_down_only_while_another_is_awaited() {
+    let sent = async |awaited| {
+        let limits = limits();
+        limits.slow_all_but([awaited].into());
+        offer_with_readers(|_, _| Some(1), Some(limits), 1)
+            .await
+            .len()
+    };
+    assert!(sent(0).await > 5_000);
+    // The clients together and each of the three readers send one request per second.
+    assert!((70..=85).contains(&sent(1).await));
+}
+
+#[tokio::test(start_paused = true)]
 async fn full_load_returns_when_the_store_recovers() {
     let cost: Cost = |second, _| Some(if second < 10 { 40 } else { 1 });
     let full = successes(&offer(|_, _| Some(1), None).await, 11..20);
