@@ -90,6 +90,7 @@ fn main() -> ExitCode {
         blind_spots::a_plan_that_misses_its_situation_does_not_count,
         previous_release::a_baseline_of_other_hardware_is_replaced_by_the_previous_release,
         record::the_record_decides_the_form_and_no_candidate_changes_it,
+        record::a_short_record_gives_the_form_to_start_with,
         record::recorded_harm_passes_without_the_previous_release_and_other_harm_blocks,
         record::a_record_carries_over_but_excuses_no_fixed_bug,
         record::the_next_record_reports_what_is_new,

@@ -41,6 +41,17 @@ pub fn the_record_decides_the_form_and_no_candidate_changes_it(cli: &FakeCli) {
     }
 }
 
+pub fn a_short_record_gives_the_form_to_start_with(cli: &FakeCli) {
+    write_gate(cli, "concurrency", "valid", "stale-read");
+    let stopped = cli
+        .pause_after(&format!("{RECORD} old"), 3)
+        .signal(Signal::SIGINT);
+    assert_eq!(stopped.code, 3);
+    let report = cli.run(GATE).json();
+    assert_eq!(report["record"]["undecided"][0], "concurrency");
+    assert_eq!(report["trials"][0]["form"][0]["step"], "one-key");
+}
+
 pub fn recorded_harm_passes_without_the_previous_release_and_other_harm_blocks(cli: &FakeCli) {
     write_gate(cli, "data-types", LEAK, LEAK);
     assert_eq!(

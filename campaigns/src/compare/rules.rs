@@ -52,7 +52,7 @@ impl SymptomCase<'_> {
             () if self.is_usual() || self.is_single_stop() || one.to_refute == 0 => {
                 (PreExisting, None)
             }
-            () if self.looks_no_worse() => (PreExisting, Some(self.next_step())),
+            () if self.is_unsuspected() => (PreExisting, Some(self.next_step())),
             () if one.previous.is_always() => (Undecided, Some(Previous)),
             () => (Undecided, Some(self.next_step())),
         };
@@ -94,10 +94,14 @@ impl SymptomCase<'_> {
             || previous.is_always() && (self.plan.is_repeatable || self.pooled.is_deterministic)
     }
 
-    /// Both builds have the symptom under this plan, and the trials speak against a rise. If time runs out before they
-    /// refute it, blocking would reject most builds of a store that has many intermittent bugs.
-    fn looks_no_worse(&self) -> bool {
-        self.one.previous.shown > 0 && self.one.suspicion < 1.0 && !self.one.candidate.is_always()
+    /// Both builds have the symptom under this plan, and nothing points to a rise. If time runs out before the trials
+    /// refute one, blocking would reject most builds of a store that has many intermittent bugs.
+    fn is_unsuspected(&self) -> bool {
+        let one = self.one;
+        one.previous.shown > 0
+            && one.suspicion <= SUSPECT
+            && !one.candidate.is_always()
+            && one.failure.is_none()
     }
 
     /// The previous release runs only if the candidate looks worse, or if the symptom recurs and its old rate is unknown.

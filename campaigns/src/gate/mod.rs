@@ -5,7 +5,7 @@
 //! the log how the builds [compare](crate::compare), which gives the [`status`] of each plan. [`decision`] turns that
 //! into the [`report`], which [`page`] and [`ci_output`] render.
 //!
-//! The [`record`] of the previous release tells which bugs are old, and how frequent they are.
+//! The [`record`] of the previous release lists its bugs and their rates.
 //!
 //! A built-in plan has several forms. `strength` chooses one, and what it omits is a [`blind_spot`].
 //!

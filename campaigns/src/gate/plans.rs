@@ -11,6 +11,7 @@ use keyquake_plan::{Plan, Programs};
 use keyquake_runner::{HostSupport, RunError, RunErrorKind};
 use keyquake_trials::plan_features::features;
 use keyquake_trials::progress::warn;
+use keyquake_trials::width::Width;
 use keyquake_trials::{Coverage, Shard};
 
 use super::blind_spot::BlindSpot;
@@ -28,6 +29,8 @@ use crate::compare::samples::BuildSide;
 
 /// How many times a required random trial that does not complete may be replaced by another one.
 const SPARES: usize = 3;
+/// A plan with more workloads than this can keep two CPUs busy.
+const LIGHT_WORKLOADS_MAX: usize = 10;
 /// The prefix of the plans that `startup-guards = true` selects.
 const GUARDS: &str = "startup-guards";
 
@@ -39,8 +42,10 @@ pub struct GatePlan {
     pub question: Option<String>,
     /// The forms of a built-in plan.
     pub forms: Option<Arc<PlanForms>>,
-    /// The form that the record of the previous release has decided.
-    pub recorded: Option<FormChoice>,
+    /// The form that the record of the previous release leads to.
+    pub recorded: FormChoice,
+    /// Whether the record has enough trials of that form. Otherwise, the gate may weaken it further.
+    pub is_decided: bool,
     /// See [`PlanSamples::is_repeatable`](crate::compare::samples::PlanSamples::is_repeatable).
     pub is_repeatable: bool,
     /// The faults and settings from the gate file that a random plan was generated from.
@@ -57,7 +62,8 @@ impl GatePlan {
             plan,
             question,
             forms: None,
-            recorded: None,
+            recorded: FormChoice::default(),
+            is_decided: false,
             is_repeatable: false,
             named,
             spares,
@@ -73,6 +79,11 @@ impl GatePlan {
             spares,
             ..GatePlan::fixed(RANDOM.to_owned(), plan, None)
         }
+    }
+
+    /// Returns whether few trials of such plans may run concurrently. See [`heavy_trials_max`].
+    pub(super) fn is_heavy(&self) -> bool {
+        self.forms.is_some() && self.plan.workloads.len() > LIGHT_WORKLOADS_MAX
     }
 
     pub(super) fn can_be_weakened(&self) -> bool {
@@ -216,6 +227,12 @@ impl GatePlans {
             }
         }
     }
+}
+
+/// Returns how many trials of heavy plans may run concurrently. More would starve each other into overtime, which costs
+/// far more than waiting does.
+pub(super) fn heavy_trials_max() -> usize {
+    Width::measured().now.div_ceil(2)
 }
 
 /// Returns the number of replacements for each random trial. With the suite, random trials are optional and have none.

@@ -23,7 +23,7 @@ use super::compared::compared;
 use super::examine::{examine, outcome};
 use super::kms;
 use super::log::{GateTrial, RANDOM, TrialSource};
-use super::plans::GatePlan;
+use super::plans::{GatePlan, heavy_trials_max};
 use super::retention::GateRetention;
 use super::schedule::{
     GateSchedule, OPTIONAL_SHARE, PlanSlot, ROUNDS_WITH_RECORD, SUITE_OPTIONAL_SHARE,
@@ -118,6 +118,7 @@ impl<'a> GateQueue<'a> {
             schedule: GateSchedule {
                 slots: Vec::new(),
                 running: Vec::new(),
+                heavy_max: heavy_trials_max(),
                 limit: rules.limit,
                 rounds_limit: if work.record.is_some() && !rules.has_rounds() {
                     optional.min(ROUNDS_WITH_RECORD)
@@ -180,6 +181,7 @@ impl<'a> GateQueue<'a> {
         self.schedule.slots.push(PlanSlot {
             time: plan.plan.time + TRIAL_OVERHEAD,
             rounds: if plan.is_repeatable { 1 } else { self.rounds },
+            is_heavy: plan.is_heavy(),
             checks_stage: checks_stage(&plan.plan),
             ..PlanSlot::default()
         });
@@ -220,8 +222,7 @@ impl<'a> GateQueue<'a> {
         new_run: Option<&TrialRecord>,
     ) -> anyhow::Result<()> {
         self.evidence = assess(&self.work, self.known.read());
-        // The situations of a plan are known only with its form.
-        let mut is_outdated = changed.len() > 1 || self.work.log.is_empty();
+        let mut is_outdated = false;
         for position in changed {
             is_outdated |= self.choose_form(position)?;
             self.check_speed(position);

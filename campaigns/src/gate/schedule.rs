@@ -33,6 +33,8 @@ pub struct PlanSlot {
     pub must_repeat: bool,
     /// Whether the previous release must run, because the baseline does not apply to this host or form.
     pub needs_reference: bool,
+    /// See [`GatePlan::is_heavy`](super::plans::GatePlan::is_heavy).
+    pub is_heavy: bool,
     /// Whether the plan can't run at all.
     pub is_closed: bool,
 }
@@ -52,6 +54,8 @@ pub struct GateSchedule {
     /// One slot for each chosen plan, in the order of the evidence.
     pub slots: Vec<PlanSlot>,
     pub running: Vec<ScheduledTrial>,
+    /// The most concurrent trials of heavy plans, unless they confirm a regression.
+    pub heavy_max: usize,
     pub limit: Duration,
     /// The time by which additional rounds must end.
     pub rounds_limit: Duration,
@@ -74,6 +78,8 @@ enum Need {
     Retry,
     /// The decision needs the trial, but it would hold up others.
     Last,
+    /// An old symptom may have become more frequent, but nothing points to that.
+    Refutation,
     Round,
     Random,
 }
@@ -122,6 +128,11 @@ impl GateSchedule {
                 .comparisons()
                 .filter(|one| one.next == Some(NextStep::Previous) && !one.is_old),
         );
+        let heavy = self
+            .running
+            .iter()
+            .filter(|one| self.slots[one.position].is_heavy)
+            .count();
         let mut best: Option<(usize, &String, Wish)> = None;
         let chosen = &evidence.plans()[..self.slots.len()];
         for (at, plan) in evidence.plans().iter().enumerate() {
@@ -164,6 +175,12 @@ impl GateSchedule {
                 });
             for wish in compared.chain(own) {
                 let limit = match wish.need {
+                    need if slot.is_heavy
+                        && heavy >= self.heavy_max
+                        && need != Need::Confirmation =>
+                    {
+                        continue;
+                    }
                     Need::Round | Need::Random if !regressions.is_empty() => continue,
                     Need::Round => self.rounds_limit,
                     Need::Random => self.random_limit,
@@ -224,9 +241,13 @@ impl GateSchedule {
             PlanStatus::NotRun if samples.role == PlanRole::Optional => {
                 Some(Wish::candidate(Need::Random))
             }
-            // Longest first, so that no long trial runs alone at the end.
+            // Heaviest and longest first, so that no trials run alone at the end.
             PlanStatus::NotRun => Some(Wish {
-                priority: slot.time.as_secs_f64(),
+                priority: if slot.is_heavy {
+                    f64::MAX
+                } else {
+                    slot.time.as_secs_f64()
+                },
                 ..Wish::candidate(if slot.checks_stage {
                     Need::Stage
                 } else if samples.role != PlanRole::Suite {
@@ -272,7 +293,7 @@ impl GateSchedule {
     }
 }
 
-/// Returns a trial of the previous release, if an inherited record says that this plan shows an unexplained symptom. The
+/// Returns a trial of the previous release, if an inherited record has an unexplained symptom under this plan. The
 /// previous release may show it here much sooner than under the plan where the candidate did.
 fn for_inherited(plan: &PlanSamples, unexplained: &[&SymptomComparison]) -> Option<Wish> {
     let violations = || unexplained.iter().filter_map(|one| one.violation.as_ref());
@@ -313,7 +334,7 @@ fn for_comparison(one: &SymptomComparison, running: [usize; 2]) -> Option<Wish> 
             Need::Last,
             1.0 / (2 + one.previous.trials + previous) as f64,
         ),
-        _ if one.result < ComparisonResult::Undecided => (Need::Last, one.suspicion),
+        _ if one.result < ComparisonResult::Undecided => (Need::Refutation, one.suspicion),
         _ if is_suspect => (Need::Confirmation, one.suspicion),
         _ => (Need::Blocking, one.suspicion),
     };

@@ -242,6 +242,7 @@ impl Store {
         let mut schedule = GateSchedule {
             slots: (0..plans).map(slot).collect(),
             running: Vec::new(),
+            heavy_max: 1,
             limit: seconds(limit),
             rounds_limit: seconds(limit).mul_f64(optional_share),
             random_limit: Duration::ZERO,
@@ -526,4 +527,32 @@ fn a_regression_does_not_hide_one_in_another_workload_of_its_plan() {
     }
     let (work, _) = store.gate(SUITE.limit, usize::MAX);
     assert_eq!(decided(&work).problems.len(), 2);
+}
+
+#[test]
+fn heavy_plans_start_first_but_not_together() {
+    let chosen = |plan: usize| ChosenPlan {
+        name: plan.to_string(),
+        ..ChosenPlan::default()
+    };
+    let work = with_outline(GateWork {
+        plans: (0..4).map(chosen).collect(),
+        ..GateWork::default()
+    });
+    let evidence = assess(&work, &KnownFindings::default());
+    let mut schedule = GateSchedule {
+        slots: [false, false, true, true]
+            .map(|is_heavy| PlanSlot {
+                is_heavy,
+                ..PlanSlot::default()
+            })
+            .into(),
+        running: Vec::new(),
+        heavy_max: 1,
+        limit: Duration::MAX,
+        rounds_limit: Duration::ZERO,
+        random_limit: Duration::ZERO,
+    };
+    let started = std::iter::from_fn(|| schedule.start(&evidence, Duration::ZERO));
+    assert_eq!(Vec::from_iter(started.map(|one| one.position)), [2, 0, 1]);
 }

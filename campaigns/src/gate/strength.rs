@@ -44,7 +44,16 @@ pub fn choose(
     lead: usize,
     trials_of: impl Fn(&PlanForm) -> Vec<BuildSample>,
 ) -> anyhow::Result<FormChoice> {
-    let mut causes: Vec<(Weakening, Obstacle)> = Vec::new();
+    choose_from(FormChoice::default(), forms, lead, trials_of)
+}
+
+/// Like [`choose`], but starts at a form that is already weakened.
+pub fn choose_from(
+    FormChoice { mut causes, .. }: FormChoice,
+    forms: &PlanForms,
+    lead: usize,
+    trials_of: impl Fn(&PlanForm) -> Vec<BuildSample>,
+) -> anyhow::Result<FormChoice> {
     let mut unavoidable = BTreeSet::new();
     loop {
         let form = PlanForm::from_iter(causes.iter().map(|(weakening, _)| weakening.clone()));
@@ -96,7 +105,11 @@ fn obstacles(trials: &[BuildSample], plan: &Plan, lead: usize) -> Vec<Obstacle> 
     let (mut all, mut seen) = (Vec::new(), BTreeSet::new());
     for cause in trials.iter().flat_map(|one| &one.occurrences) {
         for found in cause.with_consequences() {
-            for violation in found.violations.iter().filter(|one| seen.insert(&one.kind)) {
+            for violation in found
+                .violations
+                .iter()
+                .filter(|one| seen.insert((&one.kind, &one.workload)))
+            {
                 let affected = Vec::from_iter(trials.iter().filter(|one| {
                     one.violations()
                         .any(|(_, other)| other.kind == violation.kind)
@@ -105,7 +118,16 @@ fn obstacles(trials: &[BuildSample], plan: &Plan, lead: usize) -> Vec<Obstacle> 
                 let matters = 2 * gaps > affected.len()
                     || violation.is_fatal
                     || plan.require.contains(&found.invariant);
-                if matters && 2 * affected.len() >= trials.len() + lead {
+                // Outages of different workloads have the same kind, and take turns on a busy store.
+                let is_own = |(_, other): (_, &ViolationGroup)| {
+                    (&other.kind, &other.workload) == (&violation.kind, &violation.workload)
+                };
+                let own = affected
+                    .iter()
+                    .filter(|one| one.violations().any(is_own))
+                    .count();
+                if matters && 3 * own >= affected.len() && 2 * affected.len() >= trials.len() + lead
+                {
                     let id = cause.signature.id();
                     all.push(Obstacle {
                         finding: cause.clone(),

@@ -6,10 +6,10 @@ use super::GateQueue;
 use crate::campaign::nightly::TRIAL_OVERHEAD;
 use crate::gate::log::form_digest;
 use crate::gate::session::OF_PREVIOUS;
-use crate::gate::strength::choose;
+use crate::gate::strength::choose_from;
 
 impl GateQueue<'_> {
-    /// Returns whether the form has changed.
+    /// Returns whether the form or its situations have changed.
     pub(super) fn choose_form(&mut self, position: usize) -> anyhow::Result<bool> {
         let queued = &mut self.plans[position];
         let (plan, has_previous) = (&queued.plan, self.evidence.has_previous());
@@ -19,9 +19,10 @@ impl GateQueue<'_> {
         let accepted = (!has_previous).then_some(self.known.read());
         let all = self.evidence.plans().iter().map(|one| &one.samples);
         let own = all.filter(|one| one.name == plan.name);
-        let choice = match &plan.recorded {
-            Some(choice) => choice.clone(),
-            None => choose(forms, 1, |form| {
+        let choice = if plan.is_decided {
+            plan.recorded.clone()
+        } else {
+            choose_from(plan.recorded.clone(), forms, 1, |form| {
                 let digest = plan
                     .in_form(form)
                     .and_then(|plan| form_digest(&plan, form))
@@ -30,7 +31,7 @@ impl GateQueue<'_> {
                 samples
                     .map(|one| one.with_old_findings(accepted))
                     .unwrap_or_default()
-            })?,
+            })?
         };
         let owner = if has_previous {
             OF_PREVIOUS
@@ -55,7 +56,7 @@ impl GateQueue<'_> {
             .blind_spots
             .iter()
             .filter(|one| !before.blind_spots.contains(one));
-        for one in added.filter(|_| plan.recorded.is_none()) {
+        for one in added.filter(|_| !plan.is_decided) {
             let finding = one.finding.as_deref().unwrap_or_default();
             print_timestamped(format_args!(
                 "weakening {} because of {finding}; omitted: {}",
@@ -63,10 +64,10 @@ impl GateQueue<'_> {
                 one.subject()
             ));
         }
-        let has_changed = queued.form != choice.form;
-        if has_changed {
+        if queued.form != choice.form {
             (queued.form, queued.first, slot.must_repeat) = (choice.form, None, false);
         }
-        Ok(has_changed)
+        let chosen = &self.work.plans[position];
+        Ok((&before.plan, &before.situations) != (&chosen.plan, &chosen.situations))
     }
 }

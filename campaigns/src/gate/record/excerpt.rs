@@ -89,9 +89,8 @@ impl RecordExcerpt {
         let mut digests = BTreeMap::new();
         for plan in plans.iter_mut().filter(|plan| plan.name != RANDOM) {
             let (recorded, key) = (record.plan(plan)?, key(&plan.plan)?);
-            if recorded.is_decided() {
-                plan.recorded = Some(recorded.choice);
-            } else {
+            (plan.is_decided, plan.recorded) = (recorded.is_decided(), recorded.choice);
+            if !plan.is_decided {
                 summary.undecided.push(plan.name.clone());
             }
             let own = record

@@ -38,7 +38,7 @@ pub struct GateRecord {
     pub trials: Vec<GateTrial>,
 }
 
-/// What a record says about one plan.
+/// The form that a record decides for one plan.
 pub(super) struct RecordedPlan {
     pub choice: FormChoice,
     /// The trials of the chosen form.

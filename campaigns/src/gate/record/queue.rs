@@ -21,7 +21,7 @@ use crate::campaign::nightly::TRIAL_OVERHEAD;
 use crate::compare::samples::BuildSide;
 use crate::gate::builds::{GateBuilds, GateIdentities};
 use crate::gate::examine::{examine, outcome};
-use crate::gate::plans::GatePlan;
+use crate::gate::plans::{GatePlan, heavy_trials_max};
 use crate::gate::stage::StageCheck;
 use crate::gate::suite::PlanForm;
 use crate::share::uploads::Uploads;
@@ -50,6 +50,7 @@ pub struct RecordQueue<'a> {
     identities: &'a GateIdentities,
     results: &'a Path,
     deadline: Instant,
+    heavy_max: usize,
     files: RecordFiles,
     record: GateRecord,
     plans: Vec<QueuedPlan>,
@@ -90,6 +91,7 @@ impl<'a> RecordQueue<'a> {
             identities,
             results,
             deadline,
+            heavy_max: heavy_trials_max(),
             plans: plans
                 .into_iter()
                 .map(queued)
@@ -154,8 +156,16 @@ impl TrialQueue for RecordQueue<'_> {
     type Result = (ExaminedTrial, Option<StartFailure>);
 
     fn next(&mut self) -> anyhow::Result<NextTrial<RecordTrial>> {
+        let heavy: usize = self
+            .plans
+            .iter()
+            .filter(|one| one.plan.is_heavy())
+            .map(|one| one.running)
+            .sum();
+        let has_room = heavy < self.heavy_max;
         let open = self.plans.iter_mut().enumerate().filter(|(_, one)| {
             one.failures.len() < FAILURES_MAX
+                && (has_room || !one.plan.is_heavy())
                 && clock::now() + one.plan.plan.time + TRIAL_OVERHEAD <= self.deadline
         });
         let Some((position, queued)) = open

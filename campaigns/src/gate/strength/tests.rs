@@ -159,3 +159,33 @@ fn a_plan_keeps_at_least_one_workload() {
         1
     );
 }
+
+#[test]
+fn only_a_failure_of_the_final_restart_removes_it() {
+    let last = forms("membership")
+        .plan(&PlanForm::new())
+        .unwrap()
+        .faults
+        .len() as u32
+        - 1;
+    for (entry, step) in [(last, FINAL_RESTART), (last - 1, "plaintext")] {
+        let mut crash = sample(vec![found("exit", None)]);
+        crash
+            .disruptions
+            .insert(crash.occurrences[0].signature.id(), entry);
+        let trials_of = |form: &PlanForm| Vec::from_iter(form.is_empty().then(|| crash.clone()));
+        let form = choose(&forms("membership"), 1, trials_of).unwrap().form;
+        assert_eq!(
+            Vec::from_iter(form.iter().map(|one| one.step.as_str())),
+            [step]
+        );
+    }
+}
+
+#[test]
+fn workloads_with_the_same_kind_of_violation_are_weakened_together() {
+    let both = sample(Vec::from(
+        [LISTS, "bank over resp"].map(|label| found("unavailable", Some(label))),
+    ));
+    assert_eq!(steps_after("followers", &vec![both; 3]), 2);
+}

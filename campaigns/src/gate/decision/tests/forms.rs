@@ -1,6 +1,8 @@
 //! Tests that blind spots never excuse what only the candidate does.
 
 use super::*;
+use crate::compare::samples::SampleOrigin;
+use crate::gate::record::excerpt::{RecordExcerpt, RecordSummary};
 
 fn plan(name: &str, digest: &str, candidate: &GateTrial, previous: &GateTrial) -> FormTrials {
     FormTrials {
@@ -66,5 +68,71 @@ fn accepting_a_limit_of_the_host_covers_the_plans_with_that_limit() {
         work.outline.inconclusive = vec!["old".into()];
         let report = decided(&work);
         assert_eq!((report.verdict, report.blind_spots.len()), (verdict, 2));
+    }
+}
+
+#[test]
+fn a_plan_whose_other_form_has_a_regression_is_not_tested() {
+    let lost = result("extra", Violated, &["lost-write"]);
+    let forms = vec![
+        plan("extra", "stronger", &lost, &clean()),
+        plan("extra", "chosen", &clean(), &clean()),
+    ];
+    let report = decided(&gate(forms, &[]));
+    assert_eq!(
+        (report.verdict, report.plans[3].result),
+        (Violated, PlanResult::Regression)
+    );
+}
+
+#[test]
+fn a_finding_has_one_status() {
+    let stale = result("extra", Violated, &["stale-read"]);
+    let mut plans = vec![
+        plan("extra", "extra", &stale, &stale),
+        plan("other", "other", &stale, &clean()),
+    ];
+    plans[1].candidate.truncate(2);
+    let page = markdown(&decided(&gate(plans, &[])));
+    assert!(
+        page.contains("## Undecided findings") && !page.contains("## Pre-existing"),
+        "{page}"
+    );
+}
+
+#[test]
+fn a_plan_that_the_previous_release_never_completes_needs_one_trial() {
+    let halt = stopped(&["exit"]);
+    for (previous, situations) in [(&halt, &[][..]), (&clean(), &["restart-after-compaction"])] {
+        let mut once = plan("extra", "chosen", previous, previous);
+        once.candidate.truncate(1);
+        let report = decided(&gate(vec![once], situations));
+        assert_eq!(
+            (report.verdict, report.plans[3].result),
+            (Valid, PlanResult::NotTested)
+        );
+    }
+}
+
+#[test]
+fn frequent_old_harm_in_the_record_is_a_blind_spot() {
+    for (losses, blind_spots) in [(1, 0), (11, 1)] {
+        let mut work = gate(vec![plan("extra", "chosen", &clean(), &clean())], &[]);
+        let recorded = |number| GateTrial {
+            plan: "chosen".to_owned(),
+            side: BuildSide::Previous,
+            origin: SampleOrigin::Recorded,
+            ..result(
+                "extra",
+                Valid,
+                (number < losses).then_some("lost-write").as_slice(),
+            )
+        };
+        work.record = Some(RecordExcerpt {
+            system: String::new(),
+            summary: RecordSummary::default(),
+            trials: (0..31).map(recorded).collect(),
+        });
+        assert_eq!(decided(&work).blind_spots.len(), blind_spots);
     }
 }
