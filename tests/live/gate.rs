@@ -82,6 +82,32 @@ fn a_bug_that_shows_only_in_an_upgrade_blocks() {
 }
 
 #[test]
+fn a_recorded_bug_passes_without_running_the_previous_release() {
+    let scene = Scene::new();
+    std::os::unix::fs::symlink(binary(), scene.dir.path().join("store")).expect("a link");
+    scene.file(
+        "plan.toml",
+        "format = 1\nseed = 1\ntime = '2s'\nworkloads = [{ name = 'register' }]\n\
+         cluster = { system = 'reference', nodes = 1, encryption = 'storage', bugs = ['kek-in-log'] }",
+    );
+    scene.file(
+        "gate.toml",
+        "format = 1\nbinary = ['store']\nplan = [{ file = 'plan.toml' }]",
+    );
+    let recorded = scene.run(&["gate", "gate.toml", "--record", "19s", "--parallel", "3"]);
+    assert_eq!(recorded.code, 0, "{}{}", recorded.stdout, recorded.stderr);
+    let output = scene.run(&["gate", "gate.toml", "--previous-binary", "store", "--json"]);
+    assert_eq!(output.code, 0, "{}{}", output.stdout, output.stderr);
+    assert!(!findings(&output.json(), "pre-existing").is_empty());
+    assert!(
+        !output.stderr.contains("on the previous release"),
+        "{}",
+        output.stderr
+    );
+    assert!(leftovers(scene.dir.path()).is_empty());
+}
+
+#[test]
 fn a_single_panic_at_startup_blocks() {
     let scene = Scene::new();
     let plan = scene.file("plan.toml", "format = 1\nseed = 1\ntime = '1s'\ncluster = { system = 'reference', nodes = 1 }\nworkloads = [{ name = 'register' }]");

@@ -192,8 +192,8 @@ fn summary(report: &GateReport) -> Vec<String> {
 /// Returns a paragraph on the record that the gate has used.
 fn record(report: &GateReport) -> Option<String> {
     let Some(record) = &report.record else {
-        let advice = "The previous release has no record. With one from `keyquake gate --record`, gates are faster, and \
-                      recognize more old bugs.";
+        let advice = "The previous release has no record. Recording it with `--record` makes gates faster, and helps them \
+                      recognize old bugs.";
         return (report.tested.previous.is_some() && !report.compared.is_empty())
             .then(|| advice.to_owned());
     };

@@ -33,9 +33,6 @@ pub(super) fn record(
     shard: Shard,
 ) -> Result<Done, Failure> {
     let (file, results) = (&gate.file, gate.args.results.root.as_path());
-    let deadline = clock::now()
-        .checked_add(time)
-        .ok_or_else(|| input(anyhow!("the time of --record is too long")))?;
     if gate.builds.candidate.all().next().is_none() {
         return Err(input(anyhow!(
             "no build to record; pass --binary or --image"
@@ -53,6 +50,9 @@ pub(super) fn record(
     for (name, why) in &all.omitted {
         warn(format_args!("not recording {name}: {why}"));
     }
+    let deadline = clock::now()
+        .checked_add(time)
+        .ok_or_else(|| input(anyhow!("the time of --record is too long")))?;
     let work = RecordWork {
         outline: RecordOutline {
             system: file.system.as_str().to_owned(),

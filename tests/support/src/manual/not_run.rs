@@ -20,6 +20,10 @@ pub const NOT_RUN: &[(&str, &str)] = &[
         "takes several minutes; `gate` runs a part of the suite",
     ),
     (
+        "keyquake gate --system elastickv --binary ./old --record 2h",
+        "takes two hours; `gate` records a short plan",
+    ),
+    (
         "keyquake gate --system elastickv --binary ./new --previous-binary ./old",
         "needs two builds of elastickv",
     ),
