@@ -17,7 +17,6 @@ use tokio::sync::{SetOnce, watch};
 use super::awaited_finding::wait_for_finding;
 use super::backoff::watch_backoff;
 use super::catch_up::wait_for_catch_up;
-use super::closing_restart::run_schedule;
 use super::disk_steps::write_disk_steps;
 use super::environment::Environment;
 use super::error::RunError;
@@ -30,11 +29,10 @@ use super::overtime::overtime;
 use super::probe::Probe;
 use super::progress::restore_leader;
 use super::running_cluster::RunningCluster;
+use super::schedule::run_schedule;
 use super::scheduling::DelayWatch;
 use crate::observer::RunState;
 
-/// How long the clients continue after the last fault or step, so that it is followed by reads and writes.
-pub(super) const TAIL: Duration = Duration::from_secs(2);
 /// The timeout for reading back all keys at the end of the run.
 const FINAL_READS_TIMEOUT: Duration = Duration::from_secs(15);
 /// The additional time for the final reads with several Raft groups. The locks of a crashed transaction coordinator

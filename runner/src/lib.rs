@@ -34,6 +34,7 @@ mod rehearsal;
 mod releases;
 mod run_builds;
 mod running_cluster;
+mod schedule;
 mod scheduling;
 mod service;
 mod start_failure;

@@ -15,7 +15,8 @@ use keyquake_campaigns::gate::decision::{GateScope, decide};
 use keyquake_campaigns::gate::parts::of_shard;
 use keyquake_campaigns::gate::plans::GatePlan;
 use keyquake_campaigns::gate::queue::GateQueue;
-use keyquake_campaigns::gate::record::excerpt::RecordExcerpt;
+use keyquake_campaigns::gate::record::excerpt::carry_over;
+use keyquake_campaigns::gate::recorded::RecordExcerpt;
 use keyquake_campaigns::gate::report::{GateReport, Problem, ProblemKind};
 use keyquake_campaigns::gate::retention::free_space;
 use keyquake_campaigns::gate::session::{GateWork, INTERRUPTED, TIME_LIMIT};
@@ -211,7 +212,7 @@ fn run(
     if report.verdict == Verdict::Valid {
         cache.finish();
         if shard.is_unsharded() {
-            work.carry_over_record(results);
+            carry_over(&work, results);
         }
     }
     Ok((report, uploaded))

@@ -60,7 +60,7 @@ fn merge_gate(args: &MergeArgs, share_store: &ShareStore, job: &str) -> Result<D
 
 fn merge_record(args: &MergeArgs, share_store: &ShareStore, job: &str) -> Result<Done, Failure> {
     let known = KnownFindings::read(&args.known).map_err(input)?;
-    let report = gate::record::session::merge(share_store, job, &known, &args.results.root)?;
+    let report = gate::record::merge::merge(share_store, job, &known, &args.results.root)?;
     Ok(record::print_report(
         &args.results.root,
         &report,

@@ -3,21 +3,17 @@
 use std::path::Path;
 
 use keyquake_judge::Verdict;
-use keyquake_runner::with_causes;
-use keyquake_trials::progress::warn;
-use keyquake_trials::work_dir::WorkDir;
 
 use super::assess::reported_trials;
 use super::decision::{GateScope, decide};
 use super::log::{GateTrial, RANDOM, TrialSource};
+use super::record::excerpt::carry_over;
 use super::report::{GateReport, Problem, ProblemKind, TestedBuilds};
 use super::session::{GateSession, GateWork};
 use crate::campaign::named::Untried;
 use crate::compare::samples::BuildSide;
 use crate::findings::known::KnownFindings;
-use crate::share::fetch::fetch_run;
-use crate::share::planned::{PlannedShards, mixed_builds, read_job};
-use crate::share::session::{ShardSession, ShardWork};
+use crate::share::planned::{PlannedShards, fetch_runs, mixed_builds, read_job};
 use crate::share::store::ShareStore;
 
 /// Returns the report of a job, and downloads the runs that it links to into `results`.
@@ -39,34 +35,12 @@ pub fn merge(
     let report = merged_report(&found.sessions, damaged.collect(), known);
     fetch_runs(share_store, &found.sessions, results)?;
     if report.verdict == Verdict::Valid {
-        PlannedShards::of(&found.sessions)
-            .job
-            .latest()
-            .work
-            .carry_over_record(results);
+        carry_over(
+            &PlannedShards::of(&found.sessions).job.latest().work,
+            results,
+        );
     }
     Ok(report)
-}
-
-/// Downloads the runs of these sessions into `results`.
-pub(super) fn fetch_runs<W: ShardWork>(
-    share_store: &ShareStore,
-    sessions: &[ShardSession<W>],
-    results: &Path,
-) -> anyhow::Result<()> {
-    let work_dir = WorkDir::open(results, ".gate", "gate or merge")?;
-    for session in sessions {
-        for id in session.work.runs() {
-            let object = |part| session.run_object(part, id);
-            // A failed download does not affect the verdict, because the shard's status already includes the trial's
-            // record.
-            if let Err(error) = fetch_run(share_store, object, id, &work_dir, results) {
-                warn(format_args!("run {id} is missing: {}", with_causes(&error)));
-            }
-        }
-    }
-    work_dir.end();
-    Ok(())
 }
 
 /// Builds the report of a job from `sessions`, which has one record per shard process, oldest first. The plans and

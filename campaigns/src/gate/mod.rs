@@ -31,6 +31,7 @@ pub mod parts;
 pub mod plans;
 pub mod queue;
 pub mod record;
+pub mod recorded;
 pub mod report;
 pub mod retention;
 pub mod schedule;

@@ -12,7 +12,7 @@ use super::baseline::Baseline;
 use super::blind_spot::BlindSpot;
 use super::compared::ComparedFinding;
 use super::log::RANDOM;
-use super::record::excerpt::RecordSummary;
+use super::recorded::RecordSummary;
 use super::speed::Speed;
 use super::suite::PlanForm;
 use crate::compare::samples::{BuildSample, SampleOrigin};

@@ -1,6 +1,6 @@
 //! The status and results that each shard of a gate uploads to the shared results location.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use keyquake_judge::Verdict;
 use serde::{Deserialize, Serialize};
@@ -9,8 +9,7 @@ use super::baseline::Baseline;
 use super::blind_spot::BlindSpot;
 use super::identity::short_name;
 use super::log::{GateTrial, RANDOM, TrialSource};
-use super::record::excerpt::RecordExcerpt;
-use super::record::files::RecordFiles;
+use super::recorded::RecordExcerpt;
 use super::speed::Speed;
 use crate::campaign::named::Untried;
 use crate::compare::samples::{BuildSide, PlanRole};
@@ -72,15 +71,6 @@ impl GateWork {
             .iter()
             .flat_map(|record| &record.trials)
             .chain(&self.log)
-    }
-
-    /// Lets the candidate, which has passed, inherit the record of the previous release.
-    pub fn carry_over_record(&self, results: &Path) {
-        // A script can start another build next time.
-        if let Some(record) = self.record.as_ref().filter(|_| self.outline.name.is_none()) {
-            RecordFiles::at(results, &record.system)
-                .carry_over(&record.summary.build, &short_name(&self.outline.programs));
-        }
     }
 
     /// Returns the chosen form of a plan that is not random.

@@ -17,7 +17,7 @@ use super::decision::decide;
 use super::decision::tests::{decided, scope, with_outline};
 use super::log::GateTrial;
 use super::merge::merged_report;
-use super::record::excerpt::{RecordExcerpt, RecordSummary};
+use super::recorded::{RecordExcerpt, RecordSummary};
 use super::report::{Problem, ProblemKind};
 use super::schedule::{GateSchedule, OPTIONAL_SHARE, PlanSlot, SUITE_OPTIONAL_SHARE};
 use super::session::{ChosenPlan, GateSession, GateWork};

@@ -6,9 +6,11 @@ use std::path::Path;
 use std::time::Instant;
 
 use anyhow::ensure;
+use keyquake_runner::with_causes;
 use keyquake_trials::progress::warn;
 use keyquake_trials::work_dir::WorkDir;
 
+use super::fetch::fetch_run;
 use super::job::SharedJob;
 use super::jobs::Job;
 use super::kind::JobKind;
@@ -82,6 +84,27 @@ pub fn read_job<W: ShardWork>(
         Vec::from_iter(found.damaged.iter().map(ToString::to_string)).join("; ")
     );
     Ok(found)
+}
+
+/// Downloads the runs of a gate or record into `results`.
+pub fn fetch_runs<W: ShardWork>(
+    share_store: &ShareStore,
+    sessions: &[ShardSession<W>],
+    results: &Path,
+) -> anyhow::Result<()> {
+    let work_dir = WorkDir::open(results, ".gate", "gate or merge")?;
+    for session in sessions {
+        for id in session.work.runs() {
+            let object = |part| session.run_object(part, id);
+            // A failed download does not affect the verdict, because the shard's status already includes the trial's
+            // record.
+            if let Err(error) = fetch_run(share_store, object, id, &work_dir, results) {
+                warn(format_args!("run {id} is missing: {}", with_causes(&error)));
+            }
+        }
+    }
+    work_dir.end();
+    Ok(())
 }
 
 /// The sessions from which the result of a gate or replay is computed.

@@ -14,7 +14,8 @@ use keyquake_campaigns::gate::builds::{GateBuilds, GateIdentities, describe};
 use keyquake_campaigns::gate::identity::short_name;
 use keyquake_campaigns::gate::log::{RANDOM, digest};
 use keyquake_campaigns::gate::plans::{GatePlans, spares_per_trial};
-use keyquake_campaigns::gate::record::excerpt::RecordExcerpt;
+use keyquake_campaigns::gate::record::excerpt;
+use keyquake_campaigns::gate::recorded::RecordExcerpt;
 use keyquake_campaigns::gate::report::TestedBuilds;
 use keyquake_campaigns::gate::session::GateOutline;
 use keyquake_docker::ImageSource;
@@ -156,7 +157,7 @@ impl<'a> GateInput<'a> {
             return Ok(None);
         }
         let previous = short_name(&identities.previous.parts);
-        RecordExcerpt::read(
+        excerpt::read(
             &self.args.results.root,
             self.file.system.as_str(),
             &previous,

@@ -6,6 +6,7 @@
 mod changes;
 pub mod excerpt;
 pub mod files;
+pub mod merge;
 pub mod queue;
 pub mod report;
 pub mod session;

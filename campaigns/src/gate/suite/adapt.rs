@@ -70,7 +70,7 @@ impl PlanForms {
             cluster,
             seed: options.seed,
         };
-        // A step can remove the restart with which the strongest form ends by itself.
+        // A step can remove the restart that is the last entry of the template.
         let general = forms.steps().iter().filter(|step| !step.is_per_workload());
         let weakest = PlanForm::from_iter(general.map(|step| Weakening {
             step: step.name.clone(),

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::compare::samples::SampleOrigin;
-use crate::gate::record::excerpt::{RecordExcerpt, RecordSummary};
+use crate::gate::recorded::{RecordExcerpt, RecordSummary};
 
 fn plan(name: &str, digest: &str, candidate: &GateTrial, previous: &GateTrial) -> FormTrials {
     FormTrials {
