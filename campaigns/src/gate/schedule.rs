@@ -54,7 +54,7 @@ pub struct GateSchedule {
     /// One slot for each chosen plan, in the order of the evidence.
     pub slots: Vec<PlanSlot>,
     pub running: Vec<ScheduledTrial>,
-    /// The most concurrent trials of heavy plans, unless they confirm a regression.
+    /// The most concurrent trials of heavy plans.
     pub heavy_max: usize,
     pub limit: Duration,
     /// The time by which additional rounds must end.
@@ -175,12 +175,7 @@ impl GateSchedule {
                 });
             for wish in compared.chain(own) {
                 let limit = match wish.need {
-                    need if slot.is_heavy
-                        && heavy >= self.heavy_max
-                        && need != Need::Confirmation =>
-                    {
-                        continue;
-                    }
+                    _ if slot.is_heavy && heavy >= self.heavy_max => continue,
                     Need::Round | Need::Random if !regressions.is_empty() => continue,
                     Need::Round => self.rounds_limit,
                     Need::Random => self.random_limit,

@@ -157,9 +157,10 @@ fn remedy(
     let is_in_ending = obstacle
         .entry
         .map(|entry| forms.is_final_entry(form, entry));
+    let is_late = obstacle.finding.time_ns >= Some(plan.time.as_nanos() as u64);
     let is_useful = |step: &&WeakerStep| {
         if step.name == FINAL_RESTART {
-            is_in_ending.unwrap_or(obstacle.violation.is_fatal)
+            is_in_ending.unwrap_or(obstacle.violation.is_fatal && is_late)
         } else {
             is_in_ending != Some(true) && !(obstacle.hides_only_audit && step.lowers_encryption())
         }

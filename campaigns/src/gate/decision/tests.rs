@@ -402,7 +402,7 @@ fn the_report_names_overload_reasons_and_an_unused_baseline() {
     let page = markdown(&decided(&work));
     for part in [
         "overloaded in 1 of 2 trials",
-        "| The entire plan: too few operations | other | b |",
+        "| other | The entire plan: too few operations | b |",
         "not compared under 1 plan",
     ] {
         assert!(page.contains(part), "{page}");

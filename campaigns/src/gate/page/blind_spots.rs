@@ -48,7 +48,7 @@ pub fn by_cause(spots: &[BlindSpot]) -> Section {
         if plans.len() > PLANS_MAX {
             names += &format!(" and {} more", plans.len() - PLANS_MAX);
         }
-        vec![cause, area.to_owned(), names]
+        vec![area.to_owned(), cause, names]
     };
     let rows = groups.iter().map(|group| {
         let cause = match (&group[0].finding, &group[0].title) {
@@ -64,7 +64,7 @@ pub fn by_cause(spots: &[BlindSpot]) -> Section {
     let others = (!rest.is_empty()).then(|| row(others, &rest.concat()));
     Section::new(
         "Blind spots",
-        &["cause", "hides", "plans"],
+        &["hides", "cause", "plans"],
         rows.chain(others),
     )
 }
@@ -99,11 +99,11 @@ mod tests {
         let table = by_cause(&spots).markdown();
         let rows = Vec::from_iter(table.lines().skip(5));
         assert_eq!(rows.len(), 15, "{table}");
-        assert_eq!(rows[0], "| F-19: Title | encryption | a |");
-        assert_eq!(rows[1], "| F-7: Title | other | a, b, c, d and 2 more |");
+        assert_eq!(rows[0], "| encryption | F-19: Title | a |");
+        assert_eq!(rows[1], "| other | F-7: Title | a, b, c, d and 2 more |");
         assert_eq!(
             rows[14],
-            "| 6 other causes; see the HTML report | other | a |"
+            "| other | 6 other causes; see the HTML report | a |"
         );
     }
 }

@@ -189,3 +189,15 @@ fn workloads_with_the_same_kind_of_violation_are_weakened_together() {
     ));
     assert_eq!(steps_after("followers", &vec![both; 3]), 2);
 }
+
+#[test]
+fn a_lasting_outage_removes_the_final_restart_only_if_it_starts_there() {
+    for (time_s, steps) in [(1, 0), (60, 1)] {
+        let mut outage = found("unavailable", None);
+        (outage.time_ns, outage.violations[0].is_fatal) = (Some(time_s * 1_000_000_000), true);
+        assert_eq!(
+            steps_after("transactions", &vec![sample(vec![outage]); 3]),
+            steps
+        );
+    }
+}
