@@ -162,6 +162,12 @@ impl BuildSample {
         same.map(|(_, one)| one.extent.max(1)).sum()
     }
 
+    /// Like [`Self::extent`], but returns `None` if the violation did not occur and the trial left something unchecked.
+    pub fn checked_extent(&self, violation: &ViolationGroup) -> Option<u64> {
+        let extent = self.extent(violation);
+        (extent > 0 || self.gap.is_none()).then_some(extent)
+    }
+
     pub fn has_verdict(&self) -> bool {
         self.gap
             .as_ref()

@@ -78,10 +78,11 @@ impl BlindSpot {
                 continue;
             }
             seen.push(violation);
-            let checked = trials
-                .iter()
-                .filter(|one| one.gap.is_none() || one.extent(violation) > 0);
-            let extents = Vec::from_iter(checked.map(|one| one.extent(violation)));
+            let extents = Vec::from_iter(
+                trials
+                    .iter()
+                    .filter_map(|one| one.checked_extent(violation)),
+            );
             if Occurrences::of(&extents)
                 .is_frequent(is_harm(found, std::slice::from_ref(violation)))
             {

@@ -61,10 +61,7 @@ pub fn changes(before: &GateRecord, now: &GateRecord, known: &KnownFindings) -> 
                 ([Vec::new(), Vec::new()], Vec::new(), true);
             for trials in forms.values() {
                 let [old, new] = trials.each_ref().map(|all| {
-                    let checked = all
-                        .iter()
-                        .filter(|one| one.gap.is_none() || one.extent(violation) > 0);
-                    Vec::from_iter(checked.map(|one| one.extent(violation)))
+                    Vec::from_iter(all.iter().filter_map(|one| one.checked_extent(violation)))
                 });
                 let shown = [&old, &new].map(|extents| Occurrences::of(extents).shown);
                 is_new &= shown[0] == 0;

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Instant;
 
+use keyquake_findings::Circumstances;
 use keyquake_plan::Programs;
 use keyquake_results::counted;
 use keyquake_runner::StartFailure;
@@ -58,7 +59,7 @@ pub struct RecordQueue<'a> {
     process: u32,
     stage: StageCheck,
     /// The symptoms of which this process has kept a run.
-    kept: BTreeSet<String>,
+    kept: BTreeSet<(String, Circumstances, bool)>,
     pub part: Option<JobShard>,
     pub share: Option<Uploads<RecordWork>>,
 }
@@ -139,7 +140,7 @@ impl<'a> RecordQueue<'a> {
             .flat_map(|one| one.with_consequences());
         let symptoms = found.flat_map(|one| &one.violations);
         self.kept.extend(
-            symptoms.map(|one| format!("{:?}", (&one.kind, &one.circumstances, one.is_fatal))),
+            symptoms.map(|one| (one.kind.clone(), one.circumstances.clone(), one.is_fatal)),
         );
         if self.kept.len() == known {
             discard(dir);
