@@ -11,6 +11,11 @@ pub trait ScriptSession: Send {
     /// Returns the response as JSON. A rejection is a response with the field `error`, unless an election, overload or
     /// the network explains it.
     async fn send(&mut self, request: &str) -> Result<Json, ClientError>;
+
+    /// Returns whether the protocol defines a response as "this had no effect; send it again".
+    fn is_retryable(&self, _response: &Json) -> bool {
+        false
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,21 +5,28 @@
 mod normalize;
 mod pattern;
 
+use std::time::Duration;
+
 use futures_util::future::try_join_all;
 use serde_json::Value as Json;
 
 use self::normalize::ResponseNormalizer;
 use self::pattern::{Variables, differences, excerpt, expand, has_unbound};
 use crate::client::Completion;
+use crate::client_error::ClientError;
 use crate::client_error::ClientErrorKind::{ClientBug, Timeout};
 use crate::generator::{COMMANDS, KEYS_PER_WORKLOAD};
 use crate::object::ObjectAction;
 use crate::operation::Operation;
 use crate::runner::{RunError, Setup};
-use crate::script::{Pass, Script, ScriptLine};
+use crate::script::{Pass, Script, ScriptLine, ScriptSession};
 
 /// The number of differences in one response that a message lists.
 const DIFFERENCES_SHOWN: usize = 3;
+/// How often a request is sent again if the store asks for that. The last response is compared like any other.
+const RETRIES: u32 = 30;
+/// The pause before a retry grows by this much each time.
+const RETRY_STEP: Duration = Duration::from_millis(5);
 
 /// Runs the scripts of all `commands` workloads of a plan.
 pub struct ScriptRunner(Vec<ScriptedWorkload>);
@@ -71,6 +78,18 @@ fn location(line: &ScriptLine, pass: Pass) -> String {
         Pass::AfterFaults => "after",
     };
     format!("line {}{turn} {when} the faults", line.number)
+}
+
+/// Retries as the protocol's client libraries do. Other clients can cause a conflict, even on other keys.
+async fn send(session: &mut dyn ScriptSession, request: &str) -> Result<Json, ClientError> {
+    for retry in 1..=RETRIES {
+        let response = session.send(request).await?;
+        if !session.is_retryable(&response) {
+            return Ok(response);
+        }
+        tokio::time::sleep(RETRY_STEP * retry).await;
+    }
+    session.send(request).await
 }
 
 impl ScriptRunner {
@@ -145,9 +164,10 @@ impl ScriptedWorkload {
                     Some(node),
                     command,
                 )?;
-                let response = tokio::time::timeout(options.op_timeout, session.send(&request))
-                    .await
-                    .unwrap_or_else(|_| Err(Timeout.with("no response within `op-timeout`")));
+                let response =
+                    tokio::time::timeout(options.op_timeout, send(&mut *session, &request))
+                        .await
+                        .unwrap_or_else(|_| Err(Timeout.with("no response within `op-timeout`")));
                 let compared = response.and_then(|response| {
                     let expected =
                         serde_json::from_str(&expand(line.expected, &state.variables))

@@ -8,6 +8,7 @@ use keyquake_workloads::ClientErrorKind::{ClientBug, Rejected};
 use keyquake_workloads::{ClientError, ScriptSession};
 use prost::Message;
 use serde_json::{Value as Json, json};
+use tonic::Code;
 use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic_prost::ProstCodec;
@@ -47,6 +48,9 @@ struct ScannedRow {
     third: Option<Vec<u8>>,
 }
 
+/// The error of a call that had no effect, and may succeed later.
+const ABORTED: &str = "ABORTED";
+
 pub(super) struct GrpcSession(pub SocketAddr);
 
 #[async_trait]
@@ -75,6 +79,10 @@ impl ScriptSession for GrpcSession {
                 .await
         }
     }
+
+    fn is_retryable(&self, response: &Json) -> bool {
+        response["error"] == ABORTED
+    }
 }
 
 impl GrpcSession {
@@ -98,6 +106,9 @@ impl GrpcSession {
         {
             Ok(response) => Ok(to_json(response.into_inner())),
             Err(status) => match errors::status_kind(&status, None) {
+                Rejected(_) if status.code() == Code::Aborted => {
+                    rejection(ABORTED, status.message())
+                }
                 Rejected("unknown") => rejection("ERR", status.message()),
                 kind => Err(kind.with(status.message())),
             },

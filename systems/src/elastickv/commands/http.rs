@@ -12,6 +12,9 @@ use serde_json::{Value as Json, json};
 use super::text::rejection;
 use crate::errors::CONNECT_TIMEOUT;
 
+/// The S3 error codes for a request that had no effect, and may succeed later.
+const RETRYABLE: [&str; 3] = ["OperationAborted", "ConditionalRequestConflict", "SlowDown"];
+
 pub(super) struct HttpSession {
     address: SocketAddr,
     /// The prefix of the service's JSON operations.
@@ -70,9 +73,6 @@ impl ScriptSession for HttpSession {
             return rejection("truncated", "the response body ended early");
         };
         let body = String::from_utf8_lossy(&body);
-        if status == StatusCode::SERVICE_UNAVAILABLE {
-            return Err(Rejected("unavailable").with(body));
-        }
         if let Ok(object @ Json::Object(_)) = serde_json::from_str::<Json>(&body) {
             fields = object;
         } else if body.starts_with('<') {
@@ -86,7 +86,15 @@ impl ScriptSession for HttpSession {
             return Ok(fields);
         }
         let code = fields["__type"].as_str().or(fields["Code"][0].as_str());
-        rejection(code.unwrap_or(status.as_str()), &body)
+        let response = rejection(code.unwrap_or(status.as_str()), &body)?;
+        if status == StatusCode::SERVICE_UNAVAILABLE && !self.is_retryable(&response) {
+            return Err(Rejected("unavailable").with(body));
+        }
+        Ok(response)
+    }
+
+    fn is_retryable(&self, response: &Json) -> bool {
+        RETRYABLE.iter().any(|code| response["error"] == *code)
     }
 }
 
