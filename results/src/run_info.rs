@@ -64,6 +64,9 @@ pub struct RunInfo {
     /// The periods in which the load was reduced, because the store could not keep up.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub backoff: Vec<BackoffPeriod>,
+    /// The positions of the workloads that the store stopped serving for much of the overtime, while it served others.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stalled: Vec<u16>,
     /// What a replay waits for. `None` in unfinished runs and in those of earlier versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress: Option<RunProgress>,

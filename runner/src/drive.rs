@@ -25,7 +25,7 @@ use super::exit_reason;
 use super::exits::ExitWatch;
 use super::final_restarts::FinalRestart;
 use super::groups::keep_leaders;
-use super::overtime::overtime;
+use super::overtime::{WorkloadWaits, overtime};
 use super::probe::Probe;
 use super::progress::restore_leader;
 use super::running_cluster::RunningCluster;
@@ -165,7 +165,8 @@ async fn phases(
     let probe = Probe::default();
     // A run that only looks for one finding does not have to be conclusive.
     let needs_operations = environment.stop.finding.is_none();
-    let overtime = || overtime(&running, &probe, &delays, needs_operations);
+    let waits = WorkloadWaits::default();
+    let overtime = || overtime(&running, &probe, &delays, &waits, needs_operations);
     let started = Instant::now();
     let (found, result, probes, backoff) = tokio::join!(
         stop_at_finding(environment, &running, stop),
@@ -175,6 +176,7 @@ async fn phases(
     );
     let (summary, early) = result?;
     environment.info.progress = Some(running.progress.finish(started.elapsed()));
+    environment.info.stalled = waits.stalled(running.system.facts().recovery_bound);
     if let Some(text) = describe_backoff(&backoff) {
         running.observer.note(&text);
         environment.info.backoff = backoff;

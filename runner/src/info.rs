@@ -57,6 +57,7 @@ pub fn run_info(
         phases: Vec::new(),
         ended_early: None,
         backoff: Vec::new(),
+        stalled: Vec::new(),
         progress: None,
         exact: None,
         suite_version: env!("CARGO_PKG_VERSION").to_owned(),

@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use keyquake_findings::ViolationGroup;
 
 use super::rules::{Pooled, SymptomCase};
-use super::samples::{BuildSample, BuildSide, PlanSamples, SampleOrigin};
-use super::symptom::{ComparisonResult, SymptomComparison, USUAL_LEAD, comparisons};
+use super::samples::{BuildSample, BuildSide, PlanSamples, SampleOrigin, USUAL_LEAD};
+use super::symptom::{ComparisonResult, SymptomComparison, comparisons};
 
 /// The budget for false regressions in one gate. It is divided among the plans and then among each plan's symptoms, so
 /// that a shard and the merge of all shards use the same threshold.

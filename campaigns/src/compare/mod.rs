@@ -4,6 +4,7 @@
 //! that over all plans, and the [`rules`] name the result and the trial that could change it.
 
 pub mod evidence;
+mod extents;
 mod odds;
 mod preemption;
 pub mod rules;

@@ -7,10 +7,10 @@
 //! previous release, or three if the plan is not built in, has a race, or `rounds` is set.
 
 use super::odds::PairEvidence;
-use super::samples::PlanSamples;
+use super::samples::{PlanSamples, USUAL_LEAD};
 use super::symptom::ComparisonResult::{PreExisting, Rare, Regression, Undecided, Waived};
 use super::symptom::NextStep::{Candidate, Isolation, Pair, Previous};
-use super::symptom::{ComparisonResult, NextStep, SymptomComparison, USUAL_LEAD};
+use super::symptom::{ComparisonResult, NextStep, SymptomComparison};
 
 /// Above this suspicion, the builds alternate, because only pairs of trials can confirm a regression.
 pub const SUSPECT: f64 = 8.0;
@@ -49,7 +49,11 @@ impl SymptomCase<'_> {
             () if is_new && pooled.may_be_old && !one.is_harmful => (Rare, None),
             () if is_new || pooled.has_new_blank_trials => (Undecided, Some(Previous)),
             () if self.seems_wider() => (Undecided, Some(self.next_step())),
-            () if self.is_usual() || self.is_single_stop() || one.to_refute == 0 => {
+            () if self.is_usual()
+                || self.is_moot()
+                || self.is_single_stop()
+                || one.to_refute == 0 =>
+            {
                 (PreExisting, None)
             }
             () if self.is_unsuspected() => (PreExisting, Some(self.next_step())),
@@ -92,6 +96,13 @@ impl SymptomCase<'_> {
         let previous = self.one.previous;
         previous.leads_by(USUAL_LEAD)
             || previous.is_always() && (self.plan.is_repeatable || self.pooled.is_deterministic)
+    }
+
+    /// Both builds have the symptom under a plan that neither completes, and that is therefore reported as not tested.
+    /// Such trials are the longest, so only harm is worth a comparison of rates.
+    fn is_moot(&self) -> bool {
+        let is_untested = self.plan.is_hopeless() && self.plan.conclusive() == 0;
+        is_untested && self.one.previous.shown > 0 && !self.one.is_harmful
     }
 
     /// Both builds have the symptom under this plan, and nothing points to a rise. If time runs out before the trials

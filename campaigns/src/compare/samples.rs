@@ -1,6 +1,6 @@
 //! The results of one plan on the candidate and on the previous release.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use keyquake_findings::{FindingOccurrence, ViolationGroup};
@@ -13,11 +13,18 @@ use serde::{Deserialize, Serialize};
 use crate::findings::known::KnownFindings;
 use crate::findings::waiver::Waiver;
 
+/// A symptom is usual if the trials that show it outnumber the others by this many.
+pub const USUAL_LEAD: usize = 3;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum BuildSide {
     Candidate,
     Previous,
+}
+
+impl BuildSide {
+    pub const BOTH: [BuildSide; 2] = [BuildSide::Candidate, BuildSide::Previous];
 }
 
 impl fmt::Display for BuildSide {
@@ -52,6 +59,8 @@ pub struct BuildSample {
     pub gap: Option<EvidenceGap>,
     /// See [`TrialRecord::disruptions`].
     pub disruptions: BTreeMap<String, u32>,
+    /// See [`TrialRecord::stalled`].
+    pub stalled: BTreeSet<String>,
     pub situations: BTreeMap<String, SituationCount>,
     /// Whether the trial belongs to an earlier gate. It then counts in comparisons, but the plan must run again.
     pub is_earlier: bool,
@@ -142,6 +151,7 @@ impl BuildSample {
             occurrences: trial.occurrences.clone(),
             gap: EvidenceGap::of(trial),
             disruptions: trial.disruptions.clone(),
+            stalled: trial.stalled.clone(),
             situations: trial.situations.clone(),
             ..BuildSample::default()
         }
@@ -185,6 +195,19 @@ impl BuildSample {
             .as_ref()
             .is_some_and(|gap| gap.kind != EvidenceGapKind::Inconclusive)
     }
+}
+
+/// Returns the first violation with each symptom, after the position of its trial and its finding.
+pub fn symptoms(trials: &[BuildSample]) -> Vec<(usize, &FindingOccurrence, &ViolationGroup)> {
+    let mut all: Vec<(_, _, &ViolationGroup)> = Vec::new();
+    for (at, trial) in trials.iter().enumerate() {
+        for (found, violation) in trial.violations() {
+            if !all.iter().any(|(.., seen)| seen.is_same_symptom(violation)) {
+                all.push((at, found, violation));
+            }
+        }
+    }
+    all
 }
 
 /// What the gate requires of a plan.
@@ -277,25 +300,26 @@ impl PlanSamples {
         self.waivers.iter().find(|waiver| waiver.covers(finding))
     }
 
-    /// Returns the [current](Self::current) trials with only those findings that the previous release has shown under this
+    /// Returns the [current](Self::current) trials with only those findings and stalls that the previous release has shown under this
     /// plan, or else that the user has `accepted`.
     pub fn with_old_findings(&self, accepted: Option<&KnownFindings>) -> Vec<BuildSample> {
-        let is_shown = |violation: &ViolationGroup| {
-            let mut own = self
-                .previous
-                .iter()
-                .filter(|one| one.origin != SampleOrigin::Inherited);
-            own.any(|one| one.extent(violation) > 0)
-        };
+        let own = || (self.previous.iter()).filter(|one| one.origin != SampleOrigin::Inherited);
+        let is_shown = |violation: &ViolationGroup| own().any(|one| one.extent(violation) > 0);
         let filtered = |sample: &BuildSample| {
             let mut old = sample.clone();
             old.occurrences.retain(|found| match accepted {
                 Some(known) => known.accepts(found, &sample.occurrences, clock::local().date()),
                 None => found.violations.iter().any(is_shown),
             });
+            (old.stalled).retain(|workload| own().any(|one| one.stalled.contains(workload)));
             old
         };
         self.current().map(filtered).collect()
+    }
+
+    /// Returns whether the previous release has had several trials, and none was conclusive.
+    pub fn is_hopeless(&self) -> bool {
+        self.previous.len() >= USUAL_LEAD && self.previous.iter().all(|one| one.gap.is_some())
     }
 
     pub fn has_run_alone(&self) -> bool {

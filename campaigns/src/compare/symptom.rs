@@ -1,15 +1,15 @@
 //! Counts how often each build showed a symptom under one plan. [`super::rules`] decides the result.
 
-use std::collections::BTreeSet;
 use std::fmt;
 
 use keyquake_findings::{FindingOccurrence, ViolationGroup};
 use serde::Serialize;
 
-use super::odds::{PairEvidence, sequential_rank_odds, shown, suspicion};
+use super::extents::SymptomExtents;
+use super::odds::{PairEvidence, sequential_rank_odds, suspicion};
 use super::preemption::ViolationStep;
 use super::samples::{
-    BuildSample, BuildSide, EvidenceGapKind, PlanRole, PlanSamples, SampleOrigin, is_harm,
+    BuildSample, BuildSide, EvidenceGapKind, PlanRole, PlanSamples, SampleOrigin, is_harm, symptoms,
 };
 use crate::findings::waiver::Waiver;
 
@@ -18,8 +18,6 @@ const BLIND_TRIALS: usize = 4;
 /// A violation has become more widespread if its median extent has grown by this factor. The extent is the number of
 /// affected keys, writes or disk locations, or the duration of an outage.
 const WIDER_FACTOR: u64 = 3;
-/// A symptom is usual if the trials that show it outnumber the others by this many.
-pub const USUAL_LEAD: usize = 3;
 /// Harm is frequent if it occurs in one of this many trials.
 const FREQUENT_HARM: usize = 5;
 /// The rise that the gate looks for in old harm that is not frequent. Five clean trials refute it.
@@ -151,13 +149,9 @@ pub struct SymptomComparison {
 
 /// Returns a comparison for each symptom that the candidate has shown under a plan. All of them are undecided.
 pub fn comparisons(plan: &PlanSamples) -> Vec<SymptomComparison> {
-    let mut all: Vec<SymptomComparison> = Vec::new();
-    for (occurrence, violation) in plan.candidate.iter().flat_map(BuildSample::violations) {
-        let mut known = all.iter().filter_map(|one| one.violation.as_ref());
-        if !known.any(|known| known.is_same_symptom(violation)) {
-            all.extend(of_violation(plan, occurrence, violation));
-        }
-    }
+    let violations = symptoms(&plan.candidate).into_iter();
+    let mut all =
+        Vec::from_iter(violations.filter_map(|(_, found, one)| of_violation(plan, found, one)));
     // A finding that is waived, or that keeps the cluster from starting, has a comparison of its own.
     let is_explained = |one: &BuildSample| {
         one.occurrences.iter().any(|found| {
@@ -260,45 +254,14 @@ fn compare(
     includes_earlier_gates: bool,
     extent: impl Fn(&BuildSample) -> Option<u64>,
 ) -> Option<SymptomComparison> {
-    type Trial<'a> = (&'a BuildSample, u64);
-    let extents = |trials: &[Trial<'_>], counts: &dyn Fn(&BuildSample) -> bool| {
-        Vec::from_iter(
-            trials
-                .iter()
-                .filter(|(one, _)| counts(one))
-                .map(|(_, extent)| *extent),
-        )
-    };
-    let sides = [BuildSide::Candidate, BuildSide::Previous];
-    let [new, mut old] = sides.map(|side| {
-        let counted = plan
-            .of(side)
-            .iter()
-            .filter(|one| includes_earlier_gates || !one.is_earlier);
-        Vec::from_iter(counted.filter_map(|one| Some((one, extent(one)?))))
-    });
-    // The previous release may have fixed an inherited bug, which must not excuse its return.
-    if shown(&extents(&old, &|one| one.origin != SampleOrigin::Inherited)) == 0 {
-        old.retain(|(_, extent)| *extent == 0);
-    }
-    // Exclude the first occurrence from the tests. It started this comparison, so counting it would bias them.
-    let repeats = &new[new.iter().position(|(_, extent)| *extent > 0)? + 1..];
-    let (mut pairs, mut paired) = (PairEvidence::default(), [Vec::new(), Vec::new()]);
-    for process in BTreeSet::from_iter(new.iter().map(|(one, _)| one.process)) {
-        let [new, repeats, old] =
-            [&new[..], repeats, &old].map(|all| extents(all, &|one| one.process == process));
-        pairs.pool(PairEvidence::of(&repeats, &old));
-        if !old.is_empty() {
-            paired[0].extend(new);
-            paired[1].extend(old);
-        }
-    }
-    let in_process = [repeats, &old].map(|all| extents(all, &|one| !one.is_restored).len());
-    let [new, repeats, mut old] = [&new[..], repeats, &old].map(|all| extents(all, &|_| true));
-    // An old bug can be more frequent on this host than on the one that recorded it.
-    if shown(&paired[1]) >= USUAL_LEAD {
-        old.clone_from(&paired[1]);
-    }
+    let SymptomExtents {
+        new,
+        repeats,
+        old,
+        pairs,
+        paired,
+        in_process,
+    } = SymptomExtents::of(plan, includes_earlier_gates, &extent)?;
     let (candidate, previous) = (Occurrences::of(&new), Occurrences::of(&old));
     let rise = if is_harmful && !previous.is_frequent(true) {
         HALF
@@ -309,7 +272,7 @@ fn compare(
     let is_wider = previous.shown > 0
         && candidate.median_extent >= WIDER_FACTOR * previous.median_extent
         && sequential_rank_odds(&new, &old).is_some();
-    let failure = sides.into_iter().find_map(|side| {
+    let failure = BuildSide::BOTH.into_iter().find_map(|side| {
         let last: &[BuildSample; BLIND_TRIALS] = plan.of(side).last_chunk()?;
         let reason = &last[BLIND_TRIALS - 1].gap.as_ref()?.reason;
         let is_blind = last.iter().all(|one| {

@@ -1,12 +1,12 @@
 //! Something that the store has, and that a gate did not test.
 
-use keyquake_findings::{FindingOccurrence, ViolationGroup};
+use keyquake_findings::FindingOccurrence;
 use keyquake_invariants::label;
 use serde::{Deserialize, Serialize};
 
 use super::strength::FormChoice;
 use super::suite::PlanForms;
-use crate::compare::samples::{BuildSample, is_harm};
+use crate::compare::samples::{BuildSample, is_harm, symptoms};
 use crate::compare::symptom::Occurrences;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,12 +57,21 @@ impl BlindSpot {
         choice: &FormChoice,
         owner: &str,
     ) -> Vec<BlindSpot> {
-        let spots = choice.causes.iter().filter_map(|(weakening, obstacle)| {
+        let causes = (choice.causes.iter()).map(|(weakening, one)| (weakening, Some(&one.finding)));
+        let all = causes.chain(choice.stalls.iter().map(|weakening| (weakening, None)));
+        let spots = all.filter_map(|(weakening, finding)| {
             let step = forms
                 .steps()
                 .iter()
                 .find(|step| step.name == weakening.step)?;
-            let mut spot = BlindSpot::of_finding(plan, &step.omits, owner, &obstacle.finding);
+            let mut spot = match finding {
+                Some(found) => BlindSpot::of_finding(plan, &step.omits, owner, found),
+                None => {
+                    let reason =
+                        format!("{owner} long outages of {}", weakening.workload.as_ref()?);
+                    BlindSpot::new(plan, &step.omits, &reason)
+                }
+            };
             spot.workloads.extend(weakening.workload.clone());
             spot.is_encryption |= step.lowers_encryption();
             Some(spot)
@@ -72,12 +81,8 @@ impl BlindSpot {
 
     /// Returns the symptoms that are [frequent](Occurrences::is_frequent) in trials that have only old findings.
     pub fn of_frequent(plan: &str, trials: &[BuildSample], owner: &str) -> Vec<BlindSpot> {
-        let (mut all, mut seen) = (Vec::new(), Vec::<&ViolationGroup>::new());
-        for (found, violation) in trials.iter().flat_map(BuildSample::violations) {
-            if seen.iter().any(|one| one.is_same_symptom(violation)) {
-                continue;
-            }
-            seen.push(violation);
+        let mut all = Vec::new();
+        for (_, found, violation) in symptoms(trials) {
             let extents = Vec::from_iter(
                 trials
                     .iter()

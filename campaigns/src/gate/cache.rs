@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use jiff::Timestamp;
 use keyquake_findings::stable_hash;
 use keyquake_plan::Plan;
+use keyquake_results::write_atomically;
 use keyquake_trials::binaries::own_digest;
 use keyquake_trials::clock;
 use keyquake_trials::progress::warn;
@@ -81,7 +82,7 @@ impl GateCache {
     /// Returns the trials of every form of a plan, on both builds.
     pub fn trials(&self, name: &str, plan: &Plan) -> Vec<(GateTrial, TrialSource)> {
         let mut all = Vec::new();
-        for side in [BuildSide::Candidate, BuildSide::Previous] {
+        for side in BuildSide::BOTH {
             let stored: Option<Vec<GateTrial>> =
                 self.path(side, name, plan).as_deref().and_then(read);
             for one in stored.into_iter().flatten() {
@@ -142,13 +143,14 @@ pub(super) fn read<T: DeserializeOwned>(path: &Path) -> Option<T> {
 }
 
 pub(super) fn write(path: &Path, value: &impl Serialize) {
-    let write = || {
-        let temporary = path.with_extension("part");
+    let write = || -> anyhow::Result<()> {
         fs::create_dir_all(path.with_file_name(""))?;
-        fs::write(&temporary, serde_json::to_vec(value)?)?;
-        fs::rename(&temporary, path)
+        Ok(write_atomically(path, &serde_json::to_vec(value)?)?)
     };
     if let Err(error) = write() {
-        warn(format_args!("failed to write {}: {error}", path.display()));
+        warn(format_args!(
+            "failed to cache {}: {error:#}",
+            path.display()
+        ));
     }
 }

@@ -147,7 +147,7 @@ impl GateSchedule {
                 continue;
             };
             let (slot, digest) = (&self.slots[position], &plan.samples.plan);
-            let running = [BuildSide::Candidate, BuildSide::Previous].map(|side| {
+            let running = BuildSide::BOTH.map(|side| {
                 let all = self.running.iter();
                 all.filter(|one| (one.position, &one.digest, one.side) == (position, digest, side))
                     .count()

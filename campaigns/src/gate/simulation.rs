@@ -25,8 +25,7 @@ use super::strength::{choose, tests::forms};
 use super::suite::{PlanForm, PlanForms};
 use crate::campaign::file::SUITE_ROUNDS;
 use crate::compare::evidence::BuildEvidence;
-use crate::compare::samples::{BuildSample, BuildSide, SampleOrigin};
-use crate::compare::symptom::USUAL_LEAD;
+use crate::compare::samples::{BuildSample, BuildSide, SampleOrigin, USUAL_LEAD};
 use crate::findings::known::KnownFindings;
 use crate::findings::tracked::tests::trial;
 

@@ -112,8 +112,7 @@ fn stopping_bug(plan: &PlanSamples, needs_previous: bool) -> Option<&FindingOccu
             || matches!(bug.severity, Severity::Availability | Severity::DataLoss)
     };
     // A retry is pointless if the previous release has never completed the plan.
-    let is_hopeless =
-        plan.previous.len() >= MISSES && plan.previous.iter().all(|one| one.gap.is_some());
+    let least = if plan.is_hopeless() { 1 } else { 2 };
     let all = plan.current().flat_map(BuildSample::violations);
     let stopping = all.filter(|(bug, violation)| {
         let stops = |samples: &[BuildSample], least: usize| {
@@ -123,7 +122,7 @@ fn stopping_bug(plan: &PlanSamples, needs_previous: bool) -> Option<&FindingOccu
             stopped.count() >= (samples.len() / 2 + 1).max(least)
         };
         can_stop(bug)
-            && stops(&plan.candidate, if is_hopeless { 1 } else { 2 })
+            && stops(&plan.candidate, least)
             && (!needs_previous || plan.waiver(bug).is_some() || stops(&plan.previous, 2))
     });
     stopping

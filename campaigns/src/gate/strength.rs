@@ -7,6 +7,8 @@
 //! - A violation is an obstacle if most trials show it, and it either disrupts the plan or violates an invariant that
 //!   the plan requires. The remaining bugs are compared instead.
 //! - A violation in one workload weakens only that workload, if the plan has such a step.
+//! - A workload that most trials stall is removed first. It prolongs each trial, and often overloads the host, which
+//!   leaves the trial inconclusive instead of violated.
 //! - If even the weakest form always shows a violation, the steps that were taken for it are undone.
 
 use std::collections::BTreeSet;
@@ -35,6 +37,8 @@ pub struct Obstacle {
 pub struct FormChoice {
     pub form: PlanForm,
     pub causes: Vec<(Weakening, Obstacle)>,
+    /// The removals of stalled workloads.
+    pub stalls: Vec<Weakening>,
 }
 
 /// Weakens a plan until its trials have no obstacle, or it has no trials yet. `trials_of` returns only old findings.
@@ -49,16 +53,26 @@ pub fn choose(
 
 /// Like [`choose`], but starts at a form that is already weakened.
 pub fn choose_from(
-    FormChoice { mut causes, .. }: FormChoice,
+    FormChoice {
+        mut causes,
+        mut stalls,
+        ..
+    }: FormChoice,
     forms: &PlanForms,
     lead: usize,
     trials_of: impl Fn(&PlanForm) -> Vec<BuildSample>,
 ) -> anyhow::Result<FormChoice> {
     let mut unavoidable = BTreeSet::new();
     loop {
-        let form = PlanForm::from_iter(causes.iter().map(|(weakening, _)| weakening.clone()));
+        let steps = causes.iter().map(|(weakening, _)| weakening).chain(&stalls);
+        let form = PlanForm::from_iter(steps.cloned());
         let plan = forms.plan(&form)?;
         let mut trials = trials_of(&form);
+        let removals = removals(forms, &form, &trials, lead);
+        if !removals.is_empty() {
+            stalls.extend(removals);
+            continue;
+        }
         trials.retain(|one| one.gap.is_none() || !one.occurrences.is_empty());
         let (mut remedies, known) = (Vec::new(), unavoidable.len());
         for obstacle in obstacles(&trials, &plan, lead) {
@@ -92,13 +106,38 @@ pub fn choose_from(
             }
         }
         if weaker == form {
-            return Ok(FormChoice { form, causes });
+            return Ok(FormChoice {
+                form,
+                causes,
+                stalls,
+            });
         }
     }
 }
 
 fn with(form: &PlanForm, weakening: &Weakening) -> PlanForm {
     form.iter().chain([weakening]).cloned().collect()
+}
+
+/// Returns the steps that remove the stalled workloads, unless the plan needs them.
+fn removals(
+    forms: &PlanForms,
+    form: &PlanForm,
+    trials: &[BuildSample],
+    lead: usize,
+) -> Vec<Weakening> {
+    let step = forms.steps().iter().find(|step| step.removes_workload);
+    let stalled = || trials.iter().flat_map(|one| &one.stalled);
+    let usual = stalled()
+        .filter(|one| 2 * stalled().filter(|other| other == one).count() >= trials.len() + lead);
+    let all = PlanForm::from_iter(usual.filter_map(|workload| {
+        Some(Weakening {
+            step: step?.name.clone(),
+            workload: Some(workload.clone()),
+        })
+    }));
+    let is_valid = !all.is_empty() && forms.plan(&(form | &all)).is_ok();
+    Vec::from_iter(all.difference(form).filter(|_| is_valid).cloned())
 }
 
 fn obstacles(trials: &[BuildSample], plan: &Plan, lead: usize) -> Vec<Obstacle> {

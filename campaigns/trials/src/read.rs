@@ -130,6 +130,9 @@ fn compute(run_dir: &RunDir) -> anyhow::Result<Option<TrialRecord>> {
         plan_s: plan.time.as_secs_f64(),
         entries: plan.faults.len(),
         phases: phases.collect(),
+        stalled: (run.stalled.iter())
+            .filter_map(|at| Some(plan.workloads.get(usize::from(*at))?.label()))
+            .collect(),
         was_starved: starved > plan.time.mul_f64(STARVED_SHARE),
         note,
     }))

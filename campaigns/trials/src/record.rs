@@ -174,6 +174,9 @@ pub struct TrialRecord {
     /// Whether the nodes were starved of CPU for much of the trial.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub was_starved: bool,
+    /// The labels of the workloads whose own outages prolonged the trial.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub stalled: BTreeSet<String>,
     pub note: TrialNote,
 }
 

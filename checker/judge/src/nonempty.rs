@@ -152,7 +152,7 @@ fn faults(run: &Run<'_>, expectations: &Expectations, problems: &mut Vec<String>
             let advice = if stages.any(|stage| *stage == FaultStep::HealFailed) {
                 "see the node logs"
             } else {
-                "let the run finish"
+                "let the run finish, or see why the cluster did not recover"
             };
             problems.push(format!(
                 "the run ended before planned {} {} could be injected; {advice}",

@@ -77,6 +77,7 @@ pub fn run_info(seed: u64) -> RunInfo {
             .collect(),
         ended_early: None,
         backoff: Vec::new(),
+        stalled: Vec::new(),
         progress: None,
         exact: None,
         suite_version: "0.1.0".to_owned(),

@@ -5,6 +5,7 @@
 
 mod operations;
 mod outages;
+mod stalls;
 
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use keyquake_judge::{RecoveryStarts, recovery_starts};
 use keyquake_record::RecordedRun;
 use tokio::time::sleep;
 
+pub use self::stalls::WorkloadWaits;
 use crate::probe::Probe;
 use crate::running_cluster::RunningCluster;
 use crate::scheduling::DelayWatch;
@@ -27,6 +29,7 @@ pub async fn overtime(
     running: &RunningCluster,
     probe: &Probe,
     delays: &DelayWatch,
+    waits: &WorkloadWaits,
     needs_operations: bool,
 ) {
     let planned_ns = running.now_ns();
@@ -34,7 +37,7 @@ pub async fn overtime(
     let limits = outages::Limits::new(planned_ns, running.system.facts().recovery_bound, LIMIT);
     probe.hurry();
     let starts = read_recovery_starts(running, probe).await;
-    let mut is_announced = false;
+    let (mut is_announced, mut polled_ns) = (false, planned_ns);
     loop {
         sleep(POLL_INTERVAL).await;
         let (now_ns, load) = (running.now_ns(), delays.load());
@@ -45,6 +48,8 @@ pub async fn overtime(
                 .is_some_and(|start_ns| limits.is_undecided(one, *start_ns, now_ns, &load))
         });
         let mut reasons = Vec::from_iter(outages.map(|one| (one.workload, one.to_string())));
+        let waited = Duration::from_nanos(now_ns - std::mem::replace(&mut polled_ns, now_ns));
+        waits.add(reasons.iter().map(|(workload, _)| *workload), waited);
         if let Some(left) = LIMIT
             .checked_sub(Duration::from_nanos(now_ns - planned_ns))
             .filter(|_| needs_operations)

@@ -4,7 +4,7 @@ use keyquake_findings::Circumstance;
 
 use super::*;
 use crate::compare::evidence::BuildEvidence;
-use crate::compare::samples::{BuildSample, SampleOrigin};
+use crate::compare::samples::{BuildSample, EvidenceGap, EvidenceGapKind, SampleOrigin};
 use crate::findings::tracked::tests::trial;
 
 fn plan_with(anomaly: &str, candidate: &[u64], previous: &[u64]) -> PlanSamples {
@@ -83,6 +83,29 @@ fn an_old_bug_is_confirmed_only_if_the_plan_has_a_race() {
     assert_eq!(result([repeatable(plan(&[1], &[1]))]), (PreExisting, false));
     assert_eq!(result([repeatable(plan(&[1], &[0, 1]))]).0, Undecided);
     assert_eq!(result([repeatable(plan(&[40], &[1]))]).0, Undecided);
+}
+
+#[test]
+fn a_plan_that_neither_build_completes_compares_only_harm_and_new_symptoms() {
+    let stopped = |mut plan: PlanSamples| {
+        for one in plan.candidate.iter_mut().chain(&mut plan.previous) {
+            one.gap = Some(EvidenceGap {
+                kind: EvidenceGapKind::Inconclusive,
+                invariants: Vec::new(),
+                reason: String::new(),
+                is_unknown_format: false,
+            });
+        }
+        result([plan])
+    };
+    let half = [1, 0, 1, 0];
+    assert_eq!(result([plan(&[1], &half)]), (Undecided, true));
+    assert_eq!(stopped(plan(&[1], &half)), (PreExisting, false));
+    assert_eq!(
+        stopped(plan_with("lost-write", &[1], &half)),
+        (Undecided, true)
+    );
+    assert_eq!(stopped(plan(&[1], &[0; 4])), (Undecided, true));
 }
 
 #[test]

@@ -53,6 +53,9 @@ pub fn by_cause(spots: &[BlindSpot]) -> Section {
     let rows = groups.iter().map(|group| {
         let cause = match (&group[0].finding, &group[0].title) {
             (Some(id), Some(title)) => format!("{id}: {title}"),
+            _ if group.iter().any(|one| one.what != group[0].what) => {
+                shortened(&group[0].reason, SHOWN)
+            }
             _ => format!("{}: {}", group[0].what, shortened(&group[0].reason, SHOWN)),
         };
         row(cause, group)
@@ -85,6 +88,13 @@ fn plans<'a>(group: &[&'a BlindSpot]) -> BTreeSet<&'a str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_cause_that_hides_different_things_names_none_of_them() {
+        let spots = ["x", "y"].map(|what| BlindSpot::new("a", what, "reason"));
+        assert!(by_cause(&spots[..1]).markdown().contains("| x: reason |"));
+        assert!(by_cause(&spots).markdown().contains("| reason |"));
+    }
 
     #[test]
     fn groups_by_finding_with_encryption_first_in_fifteen_rows() {

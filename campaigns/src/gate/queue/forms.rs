@@ -57,7 +57,7 @@ impl GateQueue<'_> {
             .iter()
             .filter(|one| !before.blind_spots.contains(one));
         for one in added.filter(|_| !plan.is_decided) {
-            let finding = one.finding.as_deref().unwrap_or_default();
+            let finding = one.finding.as_deref().unwrap_or("long outages");
             print_timestamped(format_args!(
                 "weakening {} because of {finding}; omitted: {}",
                 one.plan,

@@ -4,14 +4,15 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use keyquake_findings::{Severity, ViolationGroup};
+use keyquake_findings::Severity;
 use keyquake_trials::clock;
 use serde::Serialize;
 
 use super::GateRecord;
-use crate::compare::samples::BuildSample;
+use crate::compare::samples::{BuildSample, symptoms};
 use crate::compare::symptom::Occurrences;
 use crate::findings::known::KnownFindings;
+use crate::gate::log::GateTrial;
 
 /// The probability that the records of equal builds differ significantly in any symptom.
 const ERROR_BUDGET: f64 = 0.02;
@@ -42,52 +43,39 @@ pub fn changes(before: &GateRecord, now: &GateRecord, known: &KnownFindings) -> 
             forms.entry((&one.name, &one.plan, &one.form)).or_default()[side].push(one.sample());
         }
     }
-    let samples = Vec::from_iter(now.trials.iter().map(|one| (&one.name, one.sample())));
-    let mut symptoms: Vec<(_, &BuildSample, _, &ViolationGroup)> = Vec::new();
-    for (plan, sample) in &samples {
-        for (found, violation) in sample.violations() {
-            if symptoms
-                .iter()
-                .all(|(.., other)| !other.is_same_symptom(violation))
-            {
-                symptoms.push((*plan, sample, found, violation));
+    let samples = Vec::from_iter(now.trials.iter().map(GateTrial::sample));
+    let symptoms = symptoms(&samples);
+    let changed = symptoms.iter().filter_map(|(at, found, violation)| {
+        let (plan, sample) = (&now.trials[*at].name, &samples[*at]);
+        let (mut extents, mut shares, mut is_new) = ([Vec::new(), Vec::new()], Vec::new(), true);
+        for trials in forms.values() {
+            let [old, new] = trials.each_ref().map(|all| {
+                Vec::from_iter(all.iter().filter_map(|one| one.checked_extent(violation)))
+            });
+            let shown = [&old, &new].map(|extents| Occurrences::of(extents).shown);
+            is_new &= shown[0] == 0;
+            if shown != [0, 0] && !old.is_empty() && !new.is_empty() {
+                let share = new.len() as f64 / (old.len() + new.len()) as f64;
+                shares.extend(std::iter::repeat_n(share, shown[0] + shown[1]));
+                extents[0].extend(old);
+                extents[1].extend(new);
             }
         }
-    }
-    let changed = symptoms
-        .iter()
-        .filter_map(|(plan, sample, found, violation)| {
-            let (mut extents, mut shares, mut is_new) =
-                ([Vec::new(), Vec::new()], Vec::new(), true);
-            for trials in forms.values() {
-                let [old, new] = trials.each_ref().map(|all| {
-                    Vec::from_iter(all.iter().filter_map(|one| one.checked_extent(violation)))
-                });
-                let shown = [&old, &new].map(|extents| Occurrences::of(extents).shown);
-                is_new &= shown[0] == 0;
-                if shown != [0, 0] && !old.is_empty() && !new.is_empty() {
-                    let share = new.len() as f64 / (old.len() + new.len()) as f64;
-                    shares.extend(std::iter::repeat_n(share, shown[0] + shown[1]));
-                    extents[0].extend(old);
-                    extents[1].extend(new);
-                }
-            }
-            let [before, now] = extents.map(|extents| Occurrences::of(&extents));
-            let is_significant =
-                chance_of(now.shown, &shares) <= ERROR_BUDGET / symptoms.len() as f64;
-            (is_new || is_significant).then(|| SymptomChange {
-                id: found.signature.id(),
-                title: found.title.clone(),
-                severity: found.severity,
-                is_new,
-                is_significant,
-                is_accepted: known.accepts(found, &sample.occurrences, clock::local().date()),
-                now,
-                before,
-                plan: (*plan).clone(),
-                run: sample.run.clone(),
-            })
-        });
+        let [before, now] = extents.map(|extents| Occurrences::of(&extents));
+        let is_significant = chance_of(now.shown, &shares) <= ERROR_BUDGET / symptoms.len() as f64;
+        (is_new || is_significant).then(|| SymptomChange {
+            id: found.signature.id(),
+            title: found.title.clone(),
+            severity: found.severity,
+            is_new,
+            is_significant,
+            is_accepted: known.accepts(found, &sample.occurrences, clock::local().date()),
+            now,
+            before,
+            plan: plan.clone(),
+            run: sample.run.clone(),
+        })
+    });
     let mut all = Vec::from_iter(changed);
     all.sort_by_key(|one| {
         (

@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use keyquake_trials::progress::warn;
+
 use super::files::RecordFiles;
-use super::{GateRecord, key};
+use super::key;
 use crate::compare::samples::SampleOrigin;
 use crate::gate::identity::short_name;
 use crate::gate::log::{GateTrial, RANDOM, form_digest};
@@ -35,7 +37,12 @@ pub fn read(
     else {
         return Ok(None);
     };
-    let before = files.before(&record.build)?;
+    // The earlier record only explains what has changed, so the gate can do without it.
+    let before = files
+        .before(&record.build)
+        .inspect_err(|error| warn(format_args!("{error:#}")))
+        .ok()
+        .flatten();
     let mut summary = RecordSummary {
         build: record.build.clone(),
         is_inherited: record.build != previous,
@@ -46,13 +53,23 @@ pub fn read(
             .map(|one| one.trial.started)
             .unwrap_or_default(),
         undecided: Vec::new(),
-        changes: before
-            .map(|before| changes(&before, &record, plans))
-            .transpose()?,
+        changes: None,
     };
-    let mut digests = BTreeMap::new();
+    let (mut digests, mut old, mut new) = (BTreeMap::new(), BTreeSet::new(), BTreeSet::new());
     for plan in plans.iter_mut().filter(|plan| plan.name != RANDOM) {
         let (recorded, key) = (record.plan(plan)?, key(&plan.plan)?);
+        if let Some(earlier) = before.as_ref().map(|one| one.plan(plan)).transpose()?
+            && earlier.is_decided()
+            && recorded.is_decided()
+        {
+            for (ids, one) in [(&mut old, &earlier), (&mut new, &recorded)] {
+                ids.extend(
+                    one.blind_spots(plan)
+                        .into_iter()
+                        .filter_map(|one| one.finding),
+                );
+            }
+        }
         (plan.is_decided, plan.recorded) = (recorded.is_decided(), recorded.choice);
         if !plan.is_decided {
             summary.undecided.push(plan.name.clone());
@@ -68,6 +85,11 @@ pub fn read(
             }
         }
     }
+    summary.changes = before.map(|before| BlindSpotChanges {
+        since: before.build,
+        new: new.difference(&old).cloned().collect(),
+        gone: old.difference(&new).cloned().collect(),
+    });
     let origin = if summary.is_inherited {
         SampleOrigin::Inherited
     } else {
@@ -94,32 +116,4 @@ pub fn read(
         summary,
         trials,
     }))
-}
-
-/// Compares the plans that both records have decided.
-fn changes(
-    before: &GateRecord,
-    now: &GateRecord,
-    plans: &[GatePlan],
-) -> anyhow::Result<BlindSpotChanges> {
-    let mut ids = [BTreeSet::new(), BTreeSet::new()];
-    for plan in plans {
-        let both = [before.plan(plan)?, now.plan(plan)?];
-        if both.iter().all(|one| one.is_decided()) {
-            for (ids, recorded) in ids.iter_mut().zip(both) {
-                ids.extend(
-                    recorded
-                        .blind_spots(plan)
-                        .into_iter()
-                        .filter_map(|one| one.finding),
-                );
-            }
-        }
-    }
-    let [old, new] = ids;
-    Ok(BlindSpotChanges {
-        since: before.build.clone(),
-        new: new.difference(&old).cloned().collect(),
-        gone: old.difference(&new).cloned().collect(),
-    })
 }

@@ -25,8 +25,7 @@ use super::plans::GatePlan;
 use super::session::OF_PREVIOUS;
 use super::strength::{FormChoice, choose};
 use super::suite::PlanForm;
-use crate::compare::samples::{BuildSample, BuildSide, SampleOrigin};
-use crate::compare::symptom::USUAL_LEAD;
+use crate::compare::samples::{BuildSample, BuildSide, SampleOrigin, USUAL_LEAD};
 
 /// A record keeps this many trials of each form. An older trial stays only if no newer one has its symptoms.
 const TRIALS_MAX: usize = 100;

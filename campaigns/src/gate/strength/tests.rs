@@ -4,8 +4,9 @@ use keyquake_plan::{Encryption, RuntimeName};
 use keyquake_workloads::WorkloadOptions;
 
 use super::*;
-use crate::compare::symptom::USUAL_LEAD;
+use crate::compare::samples::USUAL_LEAD;
 use crate::findings::tracked::tests::trial;
+use crate::gate::blind_spot::BlindSpot;
 use crate::gate::suite::{SuiteOptions, suite};
 
 const LISTS: &str = "append over resp";
@@ -84,6 +85,37 @@ fn an_old_bug_weakens_only_its_own_workload() {
         [format!("one-writer: {LISTS}")]
     );
     assert_eq!(chosen("concurrency-requests", |_| vec![]), [""; 0]);
+}
+
+#[test]
+fn a_workload_that_most_trials_stall_is_removed_even_if_they_are_inconclusive() {
+    let stalled = |workloads: &[&str]| {
+        let mut one = trial("", &[]);
+        one.verdict = Some(keyquake_judge::Verdict::Inconclusive);
+        one.stalled = workloads.iter().map(|one| one.to_string()).collect();
+        BuildSample::of(&one)
+    };
+    let trials = [
+        stalled(&[LISTS]),
+        stalled(&[LISTS, "bank over resp"]),
+        stalled(&[LISTS]),
+    ];
+    assert_eq!(steps_after("followers", &trials[..2]), 0);
+    // This plan cannot do without the workload.
+    assert_eq!(steps_after("kill", &trials), 0);
+    let forms = forms("concurrency-requests");
+    let trials_of = |form: &PlanForm| trials[..if form.is_empty() { 3 } else { 0 }].to_vec();
+    let choice = choose(&forms, USUAL_LEAD, trials_of).unwrap();
+    let spots = BlindSpot::of_form("plan", &forms, &choice, "it has");
+    assert_eq!(
+        Vec::from_iter(spots.iter().map(|one| (one.subject(), one.reason.as_str()))),
+        [(
+            format!("Concurrent requests ({LISTS})"),
+            "it has long outages of append over resp"
+        )]
+    );
+    let plan = forms.plan(&choice.form).unwrap();
+    assert!(plan.workloads.iter().all(|one| one.label() != LISTS));
 }
 
 #[test]
