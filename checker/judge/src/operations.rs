@@ -84,7 +84,7 @@ pub(crate) fn check<H: Recorded + ?Sized>(
         hidden_anomalies::add(history, &expectations.key_groups, &mut sser.findings)?;
     }
     invariants.extend(restart::check(&frame, expectations));
-    invariants.extend(rollout::check(&frame, &frame.observed.starved));
+    invariants.extend(rollout::check(&frame, expectations.promises.max_backoff_ns));
     invariants.push(
         survey
             .checks

@@ -21,7 +21,7 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
     if run.events.is_empty() {
         return None;
     }
-    let started = Tally::of(run, ID.as_str(), &run.observed.starved);
+    let started = Tally::of(run, ID.as_str(), 0);
     let mut findings = started.findings;
     let mut restarts = started.exercised;
     let timeline = run.timeline;

@@ -6,8 +6,8 @@
 use elle_rs::history::{ExitEvent, words};
 use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_record::{
-    FaultInterval, FindingFacts, InvariantVerdict, Skip, Skips, StarvedTime, StepOutcome,
-    StepSubject, SubjectKind, Violation, counted, fault_number,
+    FaultInterval, FindingFacts, InvariantVerdict, NodeStart, Skip, Skips, StarvedTime,
+    StepOutcome, StepSubject, SubjectKind, Violation, counted, fault_number,
 };
 use keyquake_rollout::Outcome;
 
@@ -23,7 +23,7 @@ const HALT_RECORDED_WITHIN_NS: u64 = 5_000_000_000;
 const RECONNECT_NS: u64 = 2_000_000_000;
 
 /// Returns one verdict for each invariant that a step tested, in order of first appearance.
-pub(crate) fn check(run: &Run<'_>, starved: &[StarvedTime]) -> Vec<InvariantVerdict> {
+pub(crate) fn check(run: &Run<'_>, max_backoff_ns: u64) -> Vec<InvariantVerdict> {
     let mut ids: Vec<&str> = Vec::new();
     for outcome in &run.timeline.outcomes {
         let id = outcome.event.invariant.as_str();
@@ -32,11 +32,13 @@ pub(crate) fn check(run: &Run<'_>, starved: &[StarvedTime]) -> Vec<InvariantVerd
             ids.push(id);
         }
     }
-    ids.into_iter().map(|id| one(run, id, starved)).collect()
+    ids.into_iter()
+        .map(|id| one(run, id, max_backoff_ns))
+        .collect()
 }
 
-fn one(run: &Run<'_>, id: &str, starved: &[StarvedTime]) -> InvariantVerdict {
-    let tally = Tally::of(run, id, starved);
+fn one(run: &Run<'_>, id: &str, max_backoff_ns: u64) -> InvariantVerdict {
+    let tally = Tally::of(run, id, max_backoff_ns);
     let outcomes = counted(
         tally.allowed + tally.unknown + tally.findings.len(),
         "outcome",
@@ -79,11 +81,11 @@ pub(crate) struct Tally {
 }
 
 impl Tally {
-    pub(crate) fn of(run: &Run<'_>, id: &str, starved: &[StarvedTime]) -> Tally {
+    pub(crate) fn of(run: &Run<'_>, id: &str, max_backoff_ns: u64) -> Tally {
         let mut tally = Tally::default();
         let outcomes = run.timeline.outcomes.iter().enumerate();
         for (position, outcome) in outcomes.filter(|(_, outcome)| outcome.event.invariant == id) {
-            if let Some(skip) = skip(run, outcome) {
+            if let Some(skip) = skip(run, outcome, max_backoff_ns) {
                 tally.skips.add(skip, 1);
                 continue;
             }
@@ -94,7 +96,7 @@ impl Tally {
                         usize::from(exercises(outcome, &run.timeline.outcomes[..position]));
                     tally.count(&outcome.event.observed);
                 }
-                Some(false) if is_starved_rejection(run, outcome, starved) => {
+                Some(false) if is_starved_rejection(run, outcome) => {
                     tally.unknown += 1;
                     tally.starved += 1;
                 }
@@ -129,25 +131,21 @@ impl Tally {
 }
 
 /// Returns why an outcome is neither a violation nor evidence for its invariant.
-fn skip(run: &Run<'_>, outcome: &StepOutcome) -> Option<Skip> {
+fn skip(run: &Run<'_>, outcome: &StepOutcome, max_backoff_ns: u64) -> Option<Skip> {
     let allows_any = (outcome.expected.iter().flatten()).any(|one| *one == Outcome::Any);
     let is_start_or_call = outcome.facts.subject.kind != SubjectKind::Other;
     match (outcome.facts.skipped, outcome.is_allowed()) {
-        (_, Some(false)) => {
-            is_rejected_for_failed_member(run, outcome).then_some(Skip::FailedMember)
-        }
+        (_, Some(false)) => why_unreachable(run, outcome, max_backoff_ns),
         (Some(Skip::UnknownNodeState), None) => None,
         (None, Some(true)) if allows_any && is_start_or_call => Some(Skip::UnspecifiedOutcome),
         (skip, _) => skip,
     }
 }
 
-/// Checks whether a step was rejected for an unreachable member while one had exited or halted unexpectedly. The rollout
-/// model counts such a member as reachable for as long as its process runs.
-fn is_rejected_for_failed_member(run: &Run<'_>, outcome: &StepOutcome) -> bool {
-    let end_ns = outcome.event.time_ns;
-    let step = run.timeline.faults.get(&outcome.event.fault);
-    let start_ns = step.map_or(end_ns, FaultInterval::start_ns);
+/// Explains a step that was rejected for an unreachable member, although the rollout model counts every running process
+/// as reachable. A member may have halted, or its peers may not have reconnected since its restart.
+fn why_unreachable(run: &Run<'_>, outcome: &StepOutcome, max_backoff_ns: u64) -> Option<Skip> {
+    let (start_ns, end_ns) = (step_start_ns(run, outcome), outcome.event.time_ns);
     let is_down = |(exit, _): &(ExitEvent, _)| {
         let mut starts = run.observed.starts.iter();
         exit.time_ns <= end_ns.saturating_add(HALT_RECORDED_WITHIN_NS)
@@ -155,21 +153,42 @@ fn is_rejected_for_failed_member(run: &Run<'_>, outcome: &StepOutcome) -> bool {
                 start.node == exit.node && (exit.time_ns..start_ns).contains(&start.from_ns)
             })
     };
-    matches!(&outcome.observed, Some(Outcome::Refused(Some(name))) if name == UNREACHABLE)
-        && run.timeline.exits.iter().any(is_down)
+    let ready = || run.observed.starts.iter().filter(|one| one.was_ready);
+    let is_reconnecting = |start: &NodeStart| {
+        let exits = ready()
+            .filter(|one| one.node == start.node)
+            .filter_map(|one| one.until_ns);
+        let exit_ns = exits.filter(|exit_ns| *exit_ns <= start.from_ns).max();
+        let backoff_ns = exit_ns
+            .map_or(0, |exit_ns| start.from_ns - exit_ns)
+            .min(max_backoff_ns);
+        (start.from_ns..start.from_ns + backoff_ns).contains(&start_ns)
+    };
+    if !matches!(&outcome.observed, Some(Outcome::Refused(Some(name))) if name == UNREACHABLE) {
+        None
+    } else if run.timeline.exits.iter().any(is_down) {
+        Some(Skip::FailedMember)
+    } else {
+        ready()
+            .any(is_reconnecting)
+            .then_some(Skip::ReconnectingMember)
+    }
+}
+
+fn step_start_ns(run: &Run<'_>, outcome: &StepOutcome) -> u64 {
+    let step = run.timeline.faults.get(&outcome.event.fault);
+    step.map_or(outcome.event.time_ns, FaultInterval::start_ns)
 }
 
 /// Checks whether a step was rejected because of a timeout while nodes were starved of CPU time. The KMS shares the
 /// host with the nodes.
-fn is_starved_rejection(run: &Run<'_>, outcome: &StepOutcome, starved: &[StarvedTime]) -> bool {
-    let end_ns = outcome.event.time_ns;
-    let step = run.timeline.faults.get(&outcome.event.fault);
-    let start_ns = step.map_or(end_ns, |step| step.start_ns());
+fn is_starved_rejection(run: &Run<'_>, outcome: &StepOutcome) -> bool {
+    let (start_ns, end_ns) = (step_start_ns(run, outcome), outcome.event.time_ns);
     let overlaps = |time: &StarvedTime| {
         time.from_ns <= end_ns && start_ns <= time.until_ns.saturating_add(RECONNECT_NS)
     };
     matches!(&outcome.observed, Some(Outcome::Refused(Some(name))) if TIMEOUTS.contains(&name.as_str()))
-        && starved.iter().any(overlaps)
+        && run.observed.starved.iter().any(overlaps)
 }
 
 fn unexpected(outcome: &StepOutcome) -> Violation {

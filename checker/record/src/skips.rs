@@ -16,6 +16,8 @@ pub enum Skip {
     UnspecifiedOutcome,
     /// A step was rejected for an unreachable member, and a member had failed unexpectedly.
     FailedMember,
+    /// A step was rejected for an unreachable member within the store's reconnect backoff after a restart.
+    ReconnectingMember,
     /// Another call or a starting leader may have changed the keys while a call was rejected.
     ConcurrentKeyChange,
     /// The keys from before a rejected call are unknown, because the nodes did not report them in time.
@@ -42,6 +44,9 @@ impl Skip {
             ),
             Skip::UnspecifiedOutcome => ("step outcome", "the rollout rules allow any outcome"),
             Skip::FailedMember => ("rejected step", "a member had failed"),
+            Skip::ReconnectingMember => {
+                ("rejected step", "a restarted member was still reconnecting")
+            }
             Skip::ConcurrentKeyChange => (
                 "key comparison",
                 "another call or a new leader may have changed the keys",

@@ -1,7 +1,7 @@
 //! ROL-*: the outcomes of operator steps.
 
 use keyquake_judge::Verdict;
-use keyquake_record::{Observations, StarvedTime};
+use keyquake_record::{NodeStart, Observations, StarvedTime};
 
 use crate::build::{
     History, assert_inconclusive, assert_valid, assert_violated, on, small_expectations, write,
@@ -176,4 +176,40 @@ fn a_rejection_for_a_member_that_has_halted_is_counted_but_no_violation() {
         on(&result, "ROL-CAPABLE").unchecked,
         ["1 rejected step (a member had failed)"]
     );
+}
+
+#[test]
+fn a_restarted_member_may_be_unreachable_only_during_its_reconnect_backoff() {
+    let mut history = History::new();
+    history.ok(write(1, 10));
+    history.outcome("ROL-CAPABLE", &["accepted"], "refused member-unreachable");
+    let step_ns = on(&history.check(), "ROL-CAPABLE").findings[0]
+        .time_ns
+        .unwrap();
+    let start = |from_ns, until_ns| NodeStart {
+        node: 1,
+        pid: 1,
+        release: None,
+        from_ns,
+        until_ns,
+        was_ready: true,
+        has_failed: false,
+    };
+    // The member came back a quarter of the run before the step.
+    let back_ns = step_ns * 3 / 4;
+    for (exit_ns, max_backoff_ns, findings) in [(1, u64::MAX, 0), (1, 0, 1), (back_ns, u64::MAX, 1)]
+    {
+        let mut expectations = small_expectations();
+        expectations.promises.max_backoff_ns = max_backoff_ns;
+        let observations = Observations {
+            starts: vec![start(0, Some(exit_ns)), start(back_ns, None)],
+            ..Observations::default()
+        };
+        let result = history.check_observed(&expectations, &observations);
+        let verdict = on(&result, "ROL-CAPABLE");
+        assert_eq!(
+            (verdict.findings.len(), verdict.unchecked.len()),
+            (findings, 1 - findings)
+        );
+    }
 }
