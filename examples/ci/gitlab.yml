@@ -3,7 +3,7 @@
 # If a build supports a KMS (`kekUri`), the job also needs `vault` or `moto_server` in its PATH. Without one, the
 # gate exits with code 3.
 #
-# Partitions and power losses need namespaces and /dev/fuse, so the `keyquake` job needs a privileged runner. Without
+# Network faults and power losses need namespaces, TUN and FUSE, so the `keyquake` job needs a privileged runner. Without
 # them, the gate exits with code 3. See "Gate a release in CI" in keyquake's manual for how to skip those plans.
 #
 # These jobs run in merge request pipelines. If your other jobs do not, add `workflow: rules` for merge requests, or the

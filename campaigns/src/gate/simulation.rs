@@ -54,7 +54,7 @@ const LISTED: Shape = Shape {
     recorded: 0,
 };
 /// The number of the suite's plans for the staged rollout, and of those that have a race.
-pub const SUITE_SIZE: (usize, usize) = (60, 25);
+pub const SUITE_SIZE: (usize, usize) = (61, 26);
 /// The default gate on two cores.
 const SUITE: Shape = Shape {
     plans: SUITE_SIZE.0,

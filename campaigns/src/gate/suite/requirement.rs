@@ -18,6 +18,7 @@ pub(super) enum StoreRequirement {
     Learners,
     DegradedJoins,
     WrongData,
+    RespForwarding,
     Groups,
     Encryption,
     RotateKey,
@@ -51,6 +52,8 @@ impl StoreRequirement {
             Self::DegradedJoins => store.has_rollout,
             // With a store file, `roll` cannot tamper with files, and every start must succeed.
             Self::WrongData => store.has_rollout,
+            // The reference store forwards over gRPC, and a store file does not say how its store does.
+            Self::RespForwarding => store.has_rollout && !store.is_built_in,
             Self::Groups => store.has_raft_groups,
             Self::Encryption => store.has_encryption,
             Self::RotateKey => store.key_rotation().is_some(),
@@ -75,6 +78,7 @@ impl fmt::Display for StoreRequirement {
             Self::Learners => "learners",
             Self::DegradedJoins => "joins while a member is down",
             Self::WrongData => "starts on the wrong data",
+            Self::RespForwarding => "elastickv's forwarding over RESP",
             Self::Groups => "several Raft groups",
             Self::Encryption => "encryption",
             Self::RotateKey => "the `rotate-key` step",

@@ -67,6 +67,7 @@ pub(super) const SOURCES: &[TemplateSource] = &[
     source!("partition"),
     source!("partition", "partition-without-transfer"),
     source!("step-down"),
+    source!("connection-resets"),
     source!("snapshot"),
     source!("snapshot-large"),
     source!("snapshot-encrypted"),
