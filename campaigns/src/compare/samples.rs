@@ -300,8 +300,8 @@ impl PlanSamples {
         self.waivers.iter().find(|waiver| waiver.covers(finding))
     }
 
-    /// Returns the [current](Self::current) trials with only those findings and stalls that the previous release has shown under this
-    /// plan, or else that the user has `accepted`.
+    /// Returns the [current](Self::current) trials with only those findings and stalls that the previous release has shown
+    /// under this plan, or else that the user has `accepted`.
     pub fn with_old_findings(&self, accepted: Option<&KnownFindings>) -> Vec<BuildSample> {
         let own = || (self.previous.iter()).filter(|one| one.origin != SampleOrigin::Inherited);
         let is_shown = |violation: &ViolationGroup| own().any(|one| one.extent(violation) > 0);

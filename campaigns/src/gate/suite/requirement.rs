@@ -78,7 +78,7 @@ impl fmt::Display for StoreRequirement {
             Self::Learners => "learners",
             Self::DegradedJoins => "joins while a member is down",
             Self::WrongData => "starts on the wrong data",
-            Self::RespForwarding => "elastickv's forwarding over RESP",
+            Self::RespForwarding => "forwarding over RESP",
             Self::Groups => "several Raft groups",
             Self::Encryption => "encryption",
             Self::RotateKey => "the `rotate-key` step",
