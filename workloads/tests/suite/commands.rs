@@ -66,11 +66,14 @@ impl Connect for EchoStore {
     }
 }
 
-/// Returns the deviation of each request, which is empty if the response was correct.
+/// Returns the deviation or error of each request, which is empty if the response was correct.
 async fn deviations(script: &'static str, conflicts: u32) -> Vec<String> {
     let dir = tempfile::tempdir().unwrap();
     let setup = Setup {
-        options: vec![WorkloadOptions::of(&COMMANDS)],
+        options: vec![WorkloadOptions {
+            op_timeout: Duration::from_secs(30),
+            ..WorkloadOptions::of(&COMMANDS)
+        }],
         seed: 1,
         connect: Arc::new(EchoStore { script, conflicts }),
         leader: Arc::new(Fixed(None)),
@@ -86,7 +89,7 @@ async fn deviations(script: &'static str, conflicts: u32) -> Vec<String> {
     let path = dir.path().join(HISTORIES).join(object_history(0));
     let entries = object_entries(&path).unwrap().map(Result::unwrap);
     let completions = entries.filter(|entry| entry.kind != Kind::Invoke);
-    Vec::from_iter(completions.map(|entry| entry.deviation.unwrap_or_default()))
+    Vec::from_iter(completions.map(|entry| entry.deviation.or(entry.error).unwrap_or_default()))
 }
 
 #[tokio::test(start_paused = true)]
