@@ -52,7 +52,7 @@ impl StoreRequirement {
             Self::DegradedJoins => store.has_rollout,
             // With a store file, `roll` cannot tamper with files, and every start must succeed.
             Self::WrongData => store.has_rollout,
-            // The reference store forwards over gRPC, and a store file does not say how its store does.
+            // The reference store forwards over gRPC, and a store file does not specify how its store forwards.
             Self::RespForwarding => store.has_rollout && !store.is_built_in,
             Self::Groups => store.has_raft_groups,
             Self::Encryption => store.has_encryption,

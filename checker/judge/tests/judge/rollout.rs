@@ -195,7 +195,7 @@ fn a_restarted_member_may_be_unreachable_only_during_its_reconnect_backoff() {
         was_ready: true,
         has_failed: false,
     };
-    // The member came back a quarter of the run before the step.
+    // The member restarted a quarter of the run before the step.
     let back_ns = step_ns * 3 / 4;
     for (exit_ns, max_backoff_ns, findings) in [(1, u64::MAX, 0), (1, 0, 1), (back_ns, u64::MAX, 1)]
     {
