@@ -142,6 +142,9 @@ pub struct BinaryInfo {
     pub path: String,
     /// `sha256:` followed by 64 hex digits. See [`crate::digest_file`].
     pub digest: String,
+    /// The commit or version in Go's build information.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
     /// The releases that the binary was used for.
     #[serde(default)]
     pub releases: Vec<String>,
@@ -164,6 +167,9 @@ pub struct ImageInfo {
     /// The repository digests (`name@sha256:…`). Empty if the image was never in a registry.
     #[serde(default)]
     pub digests: Vec<String>,
+    /// The commit or version in the image's labels.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
 }
 
 impl ImageInfo {

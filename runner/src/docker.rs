@@ -56,6 +56,7 @@ impl Docker {
                 id: image.id.clone(),
                 content: Some(image.content.clone()),
                 digests: image.digests.clone(),
+                version: image.version.clone(),
             })
         };
         releases.into_iter().map(info).collect()

@@ -13,6 +13,7 @@ use keyquake_results::{
     shell_quote,
 };
 
+use crate::go_version::go_version;
 use crate::run_builds::RunBuilds;
 
 /// Returns the run's metadata, except for its binaries and images.
@@ -84,9 +85,11 @@ pub fn binaries(
         releases.insert(spec.release.clone());
     }
     let info = |(path, releases): (PathBuf, BTreeSet<String>)| {
+        let pinned = builds.pinned.locate(&path)?;
         Ok(BinaryInfo {
             path: path.display().to_string(),
-            digest: digest_file(&builds.pinned.locate(&path)?)?,
+            digest: digest_file(&pinned)?,
+            version: go_version(&pinned),
             replaces_built_in: is_built_in && releases.iter().any(|one| given.of(one).is_some()),
             releases: releases.into_iter().collect(),
         })

@@ -26,6 +26,8 @@ pub(crate) struct ImageFacts {
     /// The variables, as `NAME=VALUE`.
     pub(crate) env: Vec<String>,
     pub(crate) working_dir: String,
+    /// The commit or version in the standard labels.
+    pub(crate) version: Option<String>,
 }
 
 impl Engine {
@@ -37,7 +39,14 @@ impl Engine {
         {
             Ok(response) => {
                 let config = response.config.unwrap_or_default();
+                let labels = config.labels.unwrap_or_default();
+                let label = |name: &str| {
+                    let value = labels.get(&format!("org.opencontainers.image.{name}"));
+                    value.filter(|value| !value.is_empty())
+                };
+                let commit = label("revision").map(|commit| format!("{commit:.12}"));
                 Ok(Some(ImageFacts {
+                    version: commit.or_else(|| label("version").cloned()),
                     id: response.id.unwrap_or_default(),
                     digests: response.repo_digests.unwrap_or_default(),
                     entrypoint: config.entrypoint.unwrap_or_default(),

@@ -25,6 +25,11 @@ impl ImageContent {
         &self.facts.id
     }
 
+    /// Returns the commit or version that the image's labels name.
+    pub fn version(&self) -> Option<&str> {
+        self.facts.version.as_deref()
+    }
+
     /// Returns the digest of everything that determines how a node behaves. The ID also depends on labels and
     /// timestamps, and with the containerd image store every `docker build` yields a new one.
     pub fn digest(&self) -> String {
@@ -105,6 +110,7 @@ mod tests {
             layers: vec!["sha256:a".into()],
             env: vec!["PATH=/opt:/bin".into()],
             working_dir: "/srv".into(),
+            version: None,
         }
     }
 

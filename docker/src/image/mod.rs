@@ -54,6 +54,8 @@ pub struct Image {
     pub id: String,
     /// See [`ImageContent::digest`].
     pub content: String,
+    /// See [`ImageContent::version`].
+    pub version: Option<String>,
     /// The registry digests. Empty if the image was never in a registry.
     pub digests: Vec<String>,
     /// The binary to start, including its wrappers. A node's arguments are appended.
@@ -286,6 +288,7 @@ fn image(name: &str, facts: ImageFacts) -> Result<Image, DockerError> {
         name: name.to_owned(),
         command: command::of(name, &facts.entrypoint, &facts.command)?,
         content: content::digest(&facts),
+        version: facts.version,
         id: facts.id,
         digests: facts.digests,
     })

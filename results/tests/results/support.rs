@@ -59,6 +59,7 @@ pub fn run_info(seed: u64) -> RunInfo {
             user: "nobody".to_owned(),
         },
         binaries: vec![BinaryInfo {
+            version: None,
             replaces_built_in: false,
             path: "target/release/keyquake".to_owned(),
             digest: format!("sha256:{}", "9f86d081884c7d65".repeat(4)),
