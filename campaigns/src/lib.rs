@@ -2,7 +2,8 @@
 //!
 //! [`campaign`], [`gate`], [`repeat`], [`matrix`] and [`crash_points`] each provide a queue of trials for
 //! `keyquake-trials`. [`findings`] tracks findings across trials, and [`share`] distributes a job over several hosts.
-//! [`regressions`] compares a campaign's build with the last one. It shares the statistics in [`compare`] with the gate.
+//! A campaign's [`follow_up`] shrinks its findings, and compares its build with the last one, for [`regressions`] and for
+//! the [`proof`] of fixes. Those share the statistics in [`compare`] with the gate.
 
 #[macro_use]
 extern crate keyquake_terminal;
@@ -11,8 +12,10 @@ pub mod campaign;
 pub mod compare;
 pub mod crash_points;
 pub mod findings;
+pub mod follow_up;
 pub mod gate;
 pub mod matrix;
+pub mod proof;
 pub mod regressions;
 pub mod repeat;
 pub mod share;

@@ -21,7 +21,7 @@ pub use keyquake_invariants::{label as invariant_label, meaning, name as invaria
 pub use report::{
     Collected, Completion, Counts, InvariantLine, PlannedEffect, Report, ReportSources, STYLE,
     Summary, TimeChart, chart, counted, counterexample, describe_targets, document, fault_status,
-    fault_targets, invariant_cells, junit_of_checks, node_name, seconds, verdict_badge,
+    fault_targets, invariant_cells, junit_of_checks, node_name, on_disk_by, seconds, verdict_badge,
     worst_first,
 };
 pub use run_info::{

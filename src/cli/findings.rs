@@ -8,6 +8,9 @@ use super::defaults::defaults;
 use super::share::ShareArgs;
 use super::shared::{ProgramArgs, ResultsArgs};
 
+/// The options of `replay` that a proof does not have.
+const NOT_IN_PROOFS: [&str; 5] = ["exact", "until_found", "share", "shard", "job"];
+
 /// Returns the default path of the file of accepted findings.
 pub fn known_findings() -> PathBuf {
     let named = defaults().known.clone();
@@ -43,6 +46,23 @@ pub enum FindingsCommand {
     Accept(FindingsAcceptArgs),
     /// Save the shortest plan of a finding as a regression test for `keyquake replay`
     Pin(FindingsPinArgs),
+    /// List a finding in the group of another; this changes no verdict
+    Duplicate(FindingsDuplicateArgs),
+}
+
+#[derive(Args)]
+pub struct FindingsDuplicateArgs {
+    /// The ID of the duplicate, such as `F-3k9q`
+    #[arg(value_name = "FINDING")]
+    pub id: String,
+    /// The ID of the finding whose group it joins
+    #[arg(long, value_name = "FINDING")]
+    pub of: String,
+    /// The file of accepted findings
+    #[arg(long, value_name = "FILE", default_value_os_t = known_findings())]
+    pub known: PathBuf,
+    #[command(flatten)]
+    pub results: ResultsArgs,
 }
 
 #[derive(Args)]
@@ -71,10 +91,11 @@ pub struct FindingsPinArgs {
     /// The plan file to write
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
-    /// The releases on which the finding must reproduce (default: those of the run)
+    /// The releases or commits on which the finding must reproduce (default: the run's build)
     #[arg(long, value_name = "RELEASES", value_delimiter = ',')]
     pub on: Vec<String>,
-    /// The first release without the bug; every run on it or a later release must be valid
+    /// The first release without the bug; every run on it or a later release must be valid. After a commit, so must
+    /// every build that --on does not list
     #[arg(long, value_name = "RELEASE")]
     pub valid_from: Option<String>,
     #[command(flatten)]
@@ -89,7 +110,7 @@ pub struct FindingsAcceptArgs {
     /// Accept every finding in the results
     #[arg(long, conflicts_with = "id")]
     pub all: bool,
-    /// Also accept the findings that `keyquake findings` lists under the same probable cause
+    /// Also accept the findings that `keyquake findings` lists in the same group
     #[arg(long, conflicts_with = "all")]
     pub group: bool,
     /// The reason for accepting the finding, such as a link to an issue
@@ -114,7 +135,7 @@ pub struct RepeatArgs {
     /// The finding to reproduce, if the run has several (default: the first)
     #[arg(long, value_name = "FINDING")]
     pub finding: Option<String>,
-    /// The number of concurrent trials (default: three per CPU, or one if host load could cause the finding)
+    /// The number of concurrent trials (default: enough to keep the CPUs busy, or one if host load could cause the finding)
     #[arg(long = "parallel", value_name = "N",
         value_parser = clap::value_parser!(u32).range(1..=64))]
     pub side_by_side: Option<u32>,
@@ -135,6 +156,13 @@ pub struct ReplayArgs {
     /// occurs, enough trials for a 95% chance of reproducing it, up to 100)
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub times: Option<u32>,
+    /// Prove that the build fixes the finding, by comparing it with this binary that has the bug (`PATH` or `6a=PATH`);
+    /// --times then raises the number of trials that must lack the finding
+    #[arg(long, value_name = "PATH", conflicts_with_all = NOT_IN_PROOFS)]
+    pub previous_binary: Vec<String>,
+    /// Like --previous-binary, but for a Docker image
+    #[arg(long, value_name = "IMAGE", conflicts_with_all = NOT_IN_PROOFS)]
+    pub previous_image: Vec<String>,
     /// Stop at the first trial that reproduces the finding, and keep its run (default limit: 100 trials)
     #[arg(long)]
     pub until_found: bool,
@@ -147,7 +175,7 @@ pub struct ReplayArgs {
     pub from: Option<std::time::Duration>,
     #[command(flatten)]
     pub share: ShareArgs,
-    /// Print the reproduction rate as JSON
+    /// Print the reproduction rate or the proof as JSON
     #[arg(long)]
     pub json: bool,
 }

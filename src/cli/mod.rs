@@ -36,8 +36,8 @@ pub use self::crash_points::CrashPointsArgs;
 pub use self::defaults::defaults;
 use self::exit_codes::with_exit_codes;
 pub use self::findings::{
-    BisectArgs, FindingsAcceptArgs, FindingsArgs, FindingsCommand, FindingsListArgs,
-    FindingsPinArgs, FindingsShowArgs, RepeatArgs, ReplayArgs, ShrinkArgs,
+    BisectArgs, FindingsAcceptArgs, FindingsArgs, FindingsCommand, FindingsDuplicateArgs,
+    FindingsListArgs, FindingsPinArgs, FindingsShowArgs, RepeatArgs, ReplayArgs, ShrinkArgs,
 };
 use self::groups::with_grouped_help;
 pub use self::look::LookArgs;
@@ -164,9 +164,9 @@ pub enum Command {
     Verify(VerifyArgs),
     /// Audit encryption, keys and replicas on a cluster's disks
     Audit(AuditArgs),
-    /// List the findings of all stored runs, grouped by cause
+    /// List the findings of all stored runs, starting with what has changed
     Findings(FindingsArgs),
-    /// Rerun a finding's plan and measure how often it reproduces
+    /// Measure how often a finding reproduces, or prove its fix
     Replay(ReplayArgs),
     /// Replay an exact run to a given time and open a debug shell
     Look(LookArgs),
@@ -469,6 +469,9 @@ pub struct CampaignArgs {
     /// Make the trials of the example campaign use this KMS, and include KMS faults
     #[arg(long, value_name = "vault|aws", conflicts_with = "file")]
     pub kms: Option<KmsKind>,
+    /// The name of the build in the results (default: the commit or version of a Go binary, or in an image's labels)
+    #[arg(long, value_name = "NAME")]
+    pub build_name: Option<String>,
     /// Stop at the first new finding
     #[arg(long)]
     pub until_found: bool,

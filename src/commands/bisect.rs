@@ -68,7 +68,12 @@ pub fn bisect(args: &BisectArgs) -> Result<Done, Failure> {
         };
         let error = anyhow!(
             "{id} reproduced in {tally} on {name}, the {end}; {give} with a build that reproduces it, or try:\n  {}",
-            hints(&session.subject, session.trials.parallel, tally.trials).join("\n  ")
+            hints(
+                &session.subject,
+                session.trials.width.now as u32,
+                tally.trials
+            )
+            .join("\n  ")
         );
         session.close(false)?;
         return Err(Failure::Suite(error));

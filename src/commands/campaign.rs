@@ -26,7 +26,7 @@ use keyquake_campaigns::campaign::{history, output, page, preflight, reach};
 use keyquake_campaigns::findings::catch_up::WORK_DIR;
 use keyquake_campaigns::findings::known::KnownFile;
 use keyquake_campaigns::findings::store::TrialStore;
-use keyquake_campaigns::regressions::ComparingQueue;
+use keyquake_campaigns::follow_up::FollowUpQueue;
 use keyquake_campaigns::regressions::builds::KeptBuilds;
 use keyquake_campaigns::share::job::SharedJob;
 use keyquake_nemesis::POWER_LOSS;
@@ -202,7 +202,11 @@ fn run(args: &CampaignArgs, given: GivenCampaign) -> Result<Done, Failure> {
         })),
         until_found: args.until_found,
         has_found: false,
-        open: Vec::new(),
+        listed: Vec::new(),
+        build_name: args
+            .build_name
+            .clone()
+            .filter(|_| binaries.all().count() <= 1),
         previous: history::read(results)
             .first()
             .map(history::CampaignHead::id),
@@ -229,7 +233,7 @@ fn run(args: &CampaignArgs, given: GivenCampaign) -> Result<Done, Failure> {
         part,
         uploads,
     };
-    let (summary, upload_result) = run_trials(nightly, builds, args.side_by_side, setup)?;
+    let (summary, upload_result) = run_trials(nightly, builds, args, setup)?;
     print_summary(results, &summary, args.json)?;
     upload_result?;
     Ok(Done::Stored(summary.verdict))
@@ -255,17 +259,24 @@ fn open_setup(
 fn run_trials(
     mut nightly: CampaignQueue<'_>,
     builds: KeptBuilds,
-    parallel: Option<u32>,
+    args: &CampaignArgs,
     setup: TrialSetup,
 ) -> anyhow::Result<(CampaignSummary, anyhow::Result<()>)> {
     let host = setup.options.host();
     nightly.resume_repeats(|plan| host.check(plan, &setup.options.programs).is_ok())?;
-    let mut queue = ComparingQueue::new(nightly, builds);
-    let width = match parallel {
-        None => Width::of_campaign(),
-        given => Width::fixed(given),
-    };
-    let ran = run_all(&mut queue, width, &setup.options, &setup.progress);
+    let name = args.build_name.as_deref();
+    let mut queue = FollowUpQueue::new(
+        nightly,
+        builds,
+        name,
+        (setup.options.programs.clone(), host),
+    );
+    let ran = run_all(
+        &mut queue,
+        Width::given_or_light(args.side_by_side),
+        &setup.options,
+        &setup.progress,
+    );
     let mut nightly = queue.end();
     nightly.new_findings.end();
     let is_stopped = setup.options.stop.is_stopped() && !nightly.has_found;
@@ -305,6 +316,7 @@ fn command(args: &CampaignArgs, seed: u64) -> String {
         ("--system", args.system.as_slice()),
         ("--binary", &args.programs.binary),
         ("--image", &args.programs.image),
+        ("--build-name", args.build_name.as_slice()),
     ]));
     argv.extend(args.runtime.map(|runtime| format!("--runtime {runtime}")));
     argv.extend(args.kms.map(|kms| format!("--kms {}", kms.as_str())));

@@ -66,7 +66,7 @@ pub fn dry_run(
     let mut missing = missing_faults(&file.combine, host);
     missing.extend(without_binary(missing_binaries));
     let width = args.side_by_side.map(|width| width as usize);
-    let parallel = width.unwrap_or_else(|| Width::of_campaign().now);
+    let parallel = width.unwrap_or_else(|| Width::of_light_trials().now);
     let dry_run = DryRun {
         trials: plans.collect(),
         random: fitting(args.time, file.time, parallel),

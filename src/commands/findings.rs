@@ -1,29 +1,28 @@
-//! `keyquake findings`: lists the findings of all stored runs, grouped by cause.
+//! `keyquake findings`: lists the findings of all stored runs, starting with what has changed.
 
+use anyhow::anyhow;
 use keyquake_campaigns::campaign::page::minute;
 use keyquake_campaigns::campaign::{bug_report, history};
 use keyquake_campaigns::findings::catch_up::ResultsLedger;
-use keyquake_campaigns::findings::evidence::Evidence;
-use keyquake_campaigns::findings::find::find;
+use keyquake_campaigns::findings::evidence::{Evidence, LogExcerpts};
 use keyquake_campaigns::findings::groups::FindingGroup;
-use keyquake_campaigns::findings::known::{KnownFinding, KnownFindings};
+use keyquake_campaigns::findings::investigation::{Investigation, Investigations, Reproducer};
+use keyquake_campaigns::findings::known::{Duplicate, KnownFinding, KnownFindings};
 use keyquake_campaigns::findings::listed::{
-    self, CampaignScope, ListedFinding, ListedGroup, without_duplicates,
+    self, CampaignScope, FindingList, ListedFinding, ListedGroup, without_duplicates,
 };
 use keyquake_campaigns::findings::masking::unmasking_advice;
 use keyquake_campaigns::findings::tracked::TrackedFinding;
-use keyquake_campaigns::repeat::frequencies;
-use keyquake_campaigns::repeat::kept_plan::{as_comment, write_new};
-use keyquake_campaigns::repeat::observed::with_progress;
 use keyquake_findings::Signature;
 use keyquake_judge::Verdict;
-use keyquake_plan::{Must, Plan};
 use keyquake_results::{Runs, counted};
 use keyquake_terminal::screen::{Screen, Tone, TonedText, from_here};
+use keyquake_trials::progress::warn;
 use serde::Serialize;
 
+use super::pin::pin;
 use crate::cli::{
-    FindingsAcceptArgs, FindingsArgs, FindingsCommand, FindingsListArgs, FindingsPinArgs,
+    FindingsAcceptArgs, FindingsArgs, FindingsCommand, FindingsDuplicateArgs, FindingsListArgs,
     FindingsShowArgs,
 };
 use crate::exit::{Done, Failure, input};
@@ -35,6 +34,7 @@ struct GroupedFinding<'a> {
     finding: &'a TrackedFinding,
     #[serde(skip_serializing_if = "Option::is_none")]
     group: Option<&'a FindingGroup>,
+    investigation: &'a Investigation,
 }
 
 pub fn findings(args: FindingsArgs) -> Result<Done, Failure> {
@@ -43,6 +43,7 @@ pub fn findings(args: FindingsArgs) -> Result<Done, Failure> {
         Some(FindingsCommand::Show(args)) => show(&args),
         Some(FindingsCommand::Accept(args)) => accept(args),
         Some(FindingsCommand::Pin(args)) => pin(args),
+        Some(FindingsCommand::Duplicate(args)) => duplicate(&args),
     }
 }
 
@@ -54,6 +55,7 @@ fn list(args: &FindingsListArgs) -> Result<Done, Failure> {
         let findings = Vec::from_iter(findings.iter().map(|one| GroupedFinding {
             finding: &one.finding,
             group: one.group.as_ref(),
+            investigation: &one.investigation,
         }));
         println!("{}", serde_json::to_string_pretty(&findings)?);
         return Ok(Done::Fine);
@@ -77,21 +79,48 @@ fn list(args: &FindingsListArgs) -> Result<Done, Failure> {
     if findings.is_empty() {
         println!("no findings in {}", args.results.root.display());
     }
-    let groups = ListedGroup::all(without_duplicates(findings.iter()));
+    let unique = without_duplicates(findings.iter());
+    let lists = FindingList::ALL.map(|list| (list, ListedGroup::all(list.select(&unique))));
     if let Some(mut screen) = Screen::of_output().filter(|_| !findings.is_empty()) {
-        let heads = ["finding", "severity", "title", "trials", "rate", "status"];
-        screen.table(0, &heads, &Vec::from_iter(groups.iter().flat_map(rows)));
+        let heads = [
+            "finding",
+            "severity",
+            "title",
+            "trials",
+            "rate",
+            "reproducer",
+            "status",
+        ];
+        for (at, (list, groups)) in lists
+            .iter()
+            .filter(|(_, groups)| !groups.is_empty())
+            .enumerate()
+        {
+            if at > 0 {
+                screen.blank();
+            }
+            screen.prose(TonedText::new(list.title(), Tone::Bold));
+            screen.table(0, &heads, &Vec::from_iter(groups.iter().flat_map(rows)));
+        }
         screen.print();
         return Ok(Done::Fine);
     }
     // Scripts rely on one line for each finding, which starts with its ID.
-    for one in groups.iter().flat_map(|group| &group.members) {
+    for one in lists
+        .iter()
+        .flat_map(|(_, groups)| groups)
+        .flat_map(|group| &group.members)
+    {
         let group = one
             .group
             .as_ref()
-            .map(|group| format!("probable cause: {}", group.cause));
+            .map(|group| format!("group of {}", group.id));
+        let reproducer = one
+            .reproducer()
+            .map(|one| format!("reproducer: {}", one.summary()));
         let notes = [one.status()]
             .into_iter()
+            .chain(reproducer)
             .chain(group)
             .filter(|note| !note.is_empty());
         println!(
@@ -103,26 +132,30 @@ fn list(args: &FindingsListArgs) -> Result<Done, Failure> {
     Ok(Done::Fine)
 }
 
-/// Lists the findings of all trials, with the regressions of the latest campaign.
+/// Lists the findings of all trials, with what the latest campaign has changed.
 fn listing(ledger: &ResultsLedger, known: &KnownFindings) -> Vec<ListedFinding> {
     let latest = history::read(&ledger.results).into_iter().next();
     let scope = CampaignScope {
+        began: latest.as_ref().map(|one| one.began),
+        trials: ledger
+            .totals()
+            .campaign(latest.as_ref().map(|one| one.id()).as_ref()),
         comparisons: latest.map(|one| one.comparisons).unwrap_or_default(),
         ..CampaignScope::default()
     };
-    listed::list(ledger.findings(known, &|_| true), known, &scope)
+    listed::list(ledger, &|_| true, known, &scope)
 }
 
 /// Returns the table rows of a group, for a terminal.
 fn rows(group: &ListedGroup<'_>) -> Vec<Vec<TonedText>> {
     let heading = group.heading().map(|text| {
-        ["group", "", &text, "", "", ""]
+        ["group", "", &text, "", "", "", ""]
             .map(|cell| TonedText::new(cell, Tone::Bold))
             .into()
     });
     let members = group.labelled().map(|(label, one)| {
         let finding = &one.finding;
-        let tone = if one.is_open() {
+        let tone = if one.is_open() && !one.is_fixed() {
             Tone::Verdict(Verdict::Violated)
         } else {
             Tone::Faint
@@ -133,6 +166,10 @@ fn rows(group: &ListedGroup<'_>) -> Vec<Vec<TonedText>> {
             finding.title.clone().into(),
             finding.count.to_string().into(),
             format!("{:.0} %", finding.rate * 100.0).into(),
+            one.reproducer()
+                .map(Reproducer::summary)
+                .unwrap_or_default()
+                .into(),
             one.status().into(),
         ]
     });
@@ -190,12 +227,17 @@ fn show(args: &FindingsShowArgs) -> Result<Done, Failure> {
     let run = Runs::at(&args.results.root)
         .find(&finding.shortest)
         .map_err(input)?;
+    let others = others_in_group(&finding, &all);
     if args.markdown {
-        print!("{}", bug_report::markdown(&finding, &run));
+        let members = [&parts[..], &others].concat();
+        print!(
+            "{}",
+            bug_report::markdown(&finding, &members, &run, LogExcerpts::Included)
+        );
         return Ok(Done::Fine);
     }
     let occurrence = &finding.occurrence;
-    let evidence = Evidence::read(&run, occurrence);
+    let evidence = Evidence::read(&run, occurrence, LogExcerpts::Included);
     let mut about = vec![
         ("expected", occurrence.expectation()),
         ("observed", evidence.observed),
@@ -210,7 +252,31 @@ fn show(args: &FindingsShowArgs) -> Result<Done, Failure> {
     add("only", Vec::from_iter(finding.only_seen()));
     add("common", Vec::from_iter(finding.in_common()));
     add("leads to", finding.consequences().collect());
-    let others = others_in_group(&finding, &all);
+    let kinds = finding.kinds.iter().filter(|_| finding.kinds.len() > 1);
+    add(
+        "kind",
+        kinds
+            .map(|one| {
+                format!(
+                    "{} ({}): {}",
+                    one.what,
+                    counted(one.trials, "trial"),
+                    one.example
+                )
+            })
+            .collect(),
+    );
+    add("blocks", Vec::from_iter(finding.blocks.describe()));
+    let investigations = Investigations::of_results(&args.results.root, &finding.system);
+    investigations.damaged.iter().for_each(warn);
+    let reproducers = investigations.reproducers(&finding.id);
+    add(
+        "needs",
+        reproducers
+            .iter()
+            .map(|one| format!("{} ({})", one.needs_text(), one.summary()))
+            .collect(),
+    );
     if let Some(group) = others.first().and_then(|one| one.group.as_ref()) {
         let ids = Vec::from_iter(others.iter().map(|one| one.finding.id.as_str())).join(", ");
         add("group", vec![format!("{} (with {ids})", group.cause)]);
@@ -226,16 +292,22 @@ fn show(args: &FindingsShowArgs) -> Result<Done, Failure> {
     add("accepted", accepted.collect());
     add("first", vec![minute(finding.first)]);
     add("last", vec![minute(finding.last)]);
-    add("build", finding.builds.iter().cloned().collect());
+    add("build", finding.named_builds().collect());
     add(
         "formerly",
         Vec::from_iter((!finding.id.eq_ignore_ascii_case(&args.id)).then(|| args.id.clone())),
     );
-    let to_copy = [
+    let plans = reproducers.iter().map(|one| {
+        (
+            "plan",
+            investigations.dir.join(&one.file).display().to_string(),
+        )
+    });
+    let to_copy = Vec::from_iter(plans.chain([
         ("shortest", finding.shortest.clone()),
         ("report", run.report_html().display().to_string()),
         ("repeat", run.read_run().map_err(input)?.command),
-    ];
+    ]));
     if let Some(mut screen) = Screen::of_output() {
         let id = TonedText::new(&finding.id, Tone::Bold);
         let trials = counted(finding.count as u64, "trial");
@@ -286,8 +358,22 @@ fn accept(args: FindingsAcceptArgs) -> Result<Done, Failure> {
     let file = args.known.display();
     for finding in findings {
         let mut is_written = false;
+        let investigation = Investigations::of_results(results, &finding.system)
+            .all
+            .remove(&finding.id);
+        let is_outdated = |entry: &KnownFinding| {
+            investigation
+                .as_ref()
+                .is_some_and(|one| one.outdates(entry))
+        };
         for entry in KnownFinding::of(&finding, &args.because, args.until) {
-            is_written |= KnownFindings::accept(&args.known, entry).map_err(input)?;
+            if is_outdated(&entry) {
+                return Err(input(anyhow!(
+                    "{} has come back since it was accepted for this reason and fixed; give a new --reason",
+                    finding.id
+                )));
+            }
+            is_written |= KnownFindings::accept(&args.known, entry, is_outdated).map_err(input)?;
         }
         if !is_written {
             println!("{} is already accepted in {file}", finding.id);
@@ -307,47 +393,27 @@ fn accept(args: FindingsAcceptArgs) -> Result<Done, Failure> {
     Ok(Done::Fine)
 }
 
-fn pin(args: FindingsPinArgs) -> Result<Done, Failure> {
-    let finding = find(&args.results.root, &args.id).map_err(input)?;
-    let run = Runs::at(&args.results.root)
-        .find(&finding.shortest)
-        .map_err(input)?;
-    let progress = run.read_run()?.progress;
-    let mut plan = with_progress(Plan::parse(&run.read_plan()?)?, progress.as_ref());
-    let on = if args.on.is_empty() {
-        vec![plan.cluster.release.clone()]
-    } else {
-        args.on
-    };
-    let occurrence = &finding.occurrence;
-    let what = format!("{} {}", occurrence.invariant, occurrence.anomaly);
-    let text = format!(
-        "{what}: {}\n\n  keyquake replay {}",
-        occurrence.explanation,
-        args.file.display()
-    );
-    let frequency = frequencies::of(&args.results.root, &finding.id, &plan)?;
-    let must = Must {
-        show: finding.id.clone(),
-        what,
-        on,
-        valid_from: args.valid_from,
-        frequency,
-    };
-    must.check().map_err(input)?;
-    plan.must = Some(must);
-    write_new(&args.file, &as_comment(&text), &plan).map_err(input)?;
-    println!(
-        "saved the plan of {} to {}",
-        finding.id,
-        args.file.display()
-    );
-    if frequency.is_none() {
-        println!(
-            "the reproduction rate of this plan is unknown; to record it in the plan, run `keyquake replay {}` \
-             before pinning",
-            finding.id
-        );
+fn duplicate(args: &FindingsDuplicateArgs) -> Result<Done, Failure> {
+    let ledger = ResultsLedger::read(&args.results.root)?;
+    let [id, of] = [&args.id, &args.of].map(|id| {
+        ledger
+            .find(id)
+            .map(|mut found| found.remove(0).id)
+            .map_err(input)
+    });
+    let duplicate = Duplicate { id: id?, of: of? };
+    if duplicate.id == duplicate.of {
+        return Err(input(anyhow!(
+            "{} cannot be a duplicate of itself",
+            duplicate.id
+        )));
     }
+    KnownFindings::mark_duplicate(&args.known, &duplicate).map_err(input)?;
+    println!(
+        "marked {} as a duplicate of {} in {}",
+        duplicate.id,
+        duplicate.of,
+        args.known.display()
+    );
     Ok(Done::Fine)
 }

@@ -49,7 +49,7 @@ pub fn select_binaries(session: &mut Session, args: &RepeatArgs) -> Result<(), F
 }
 
 /// Runs `read` without starting worker threads, because a multithreaded process cannot create its own namespaces.
-fn without_threads<T: Send>(read: impl FnOnce() -> T + Send) -> anyhow::Result<T> {
+pub(super) fn without_threads<T: Send>(read: impl FnOnce() -> T + Send) -> anyhow::Result<T> {
     let this_thread = ThreadPoolBuilder::new().num_threads(1).use_current_thread();
     Ok(this_thread.build()?.install(read))
 }

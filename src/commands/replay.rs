@@ -2,6 +2,7 @@
 //! that the plan expects.
 
 use anyhow::{anyhow, ensure};
+use keyquake_campaigns::gate::identity::names;
 use keyquake_campaigns::repeat::difference::first_difference;
 use keyquake_campaigns::repeat::kept_plan::run_all_on;
 use keyquake_campaigns::repeat::rate::{MOST, Tally, enough, missed};
@@ -12,9 +13,10 @@ use keyquake_campaigns::repeat::trials::PlanRunner;
 use keyquake_campaigns::share::job::SharedJob;
 use keyquake_campaigns::share::kind::JobKind;
 use keyquake_campaigns::share::planned::resume;
-use keyquake_plan::{Frequency, Plan};
+use keyquake_plan::{Expected, Frequency, Plan};
 use keyquake_runner::with_causes;
 
+use super::prove::prove;
 use super::repeat_session::{open_session, select_binaries};
 use super::replay_exact::replay_exact;
 use super::sharding::{open_share_store, shared_job};
@@ -27,6 +29,9 @@ const USUAL: u32 = 20;
 /// Runs the plan repeatedly, and prints the reproduction rate.
 pub fn replay(args: &ReplayArgs) -> Result<Done, Failure> {
     check_share(args).map_err(input)?;
+    if !args.previous_binary.is_empty() || !args.previous_image.is_empty() {
+        return prove(args);
+    }
     if args.repeat.exact {
         return replay_exact(args);
     }
@@ -37,7 +42,16 @@ pub fn replay(args: &ReplayArgs) -> Result<Done, Failure> {
     if let Some(release) = &args.release {
         run_all_on(&mut plan, release);
     }
-    expected(&plan).map_err(input)?;
+    if let Some(must) = &mut plan.must {
+        must.resolve(
+            &plan.cluster.release,
+            &names(&session.trials.options.programs),
+        );
+    }
+    // If every trial must be valid, an inconclusive one fails that expectation.
+    if expected(&plan).map_err(input)? != Expected::Valid {
+        session.trials.invariant = session.subject.invariant().map(str::to_owned);
+    }
     let known = plan.must.as_ref().and_then(|must| must.frequency);
     let usual = || {
         if args.until_found {
@@ -79,6 +93,7 @@ pub fn replay(args: &ReplayArgs) -> Result<Done, Failure> {
     let parallel = session.trials.concurrency(&plan);
     let mut result = ReplayResult::new(&session.subject, &plan, tally, parallel)?;
     result.until_found = args.until_found;
+    result.unchecked_reason = session.trials.unchecked_reason.take();
     let (original, miss) = (
         &session.subject.observed.timeline,
         session.trials.first_miss.as_ref(),
@@ -114,7 +129,7 @@ fn open_share(
         },
         subject: subject.name.clone(),
         subject_parallel: subject.parallel,
-        parallel: session.trials.parallel,
+        parallel: session.trials.width.now as u32,
         is_unchanged,
         builds: Default::default(),
         done: Default::default(),

@@ -4,12 +4,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::anyhow;
+use keyquake_campaigns::repeat::candidates::candidates;
 use keyquake_campaigns::repeat::exact::reproduce_exactly;
 use keyquake_campaigns::repeat::hints::hints;
 use keyquake_campaigns::repeat::kept_plan::{as_comment, write_new};
 use keyquake_campaigns::repeat::observed::{typical_progress, with_progress};
 use keyquake_campaigns::repeat::rate::Tally;
-use keyquake_campaigns::repeat::shrink::Shrinking;
+use keyquake_campaigns::repeat::shrink::{ShrinkEffort, Shrinking};
 use keyquake_campaigns::repeat::subject::Subject;
 use keyquake_campaigns::repeat::trials::PlanRunner;
 use keyquake_judge::Verdict;
@@ -50,7 +51,6 @@ pub fn shrink(args: &ShrinkArgs) -> Result<Done, Failure> {
     print_timestamped(size(&session.subject.plan));
     let trials = &mut session.trials;
     (trials.until, trials.cancels_late_trials) = (search_end.min(end), true);
-    trials.avoids_overload = args.repeat.side_by_side.is_none() && !args.repeat.exact;
     trials.original = Some(session.subject.plan.clone());
     // Only the final check can tell an outage from host load.
     if !session.subject.is_timing_related {
@@ -60,11 +60,13 @@ pub fn shrink(args: &ShrinkArgs) -> Result<Done, Failure> {
         plan: session.subject.plan.clone(),
         tally: Tally::default(),
         runs: Vec::new(),
+        effort: ShrinkEffort::THOROUGH,
         is_exact: args.repeat.exact,
         trials,
         on_shrunk: &|plan| print_timestamped(size(plan)),
     };
-    let reproduced = shrinking.shrink(&session.subject.observed)?;
+    let reproduced =
+        shrinking.shrink(candidates(&session.subject.plan, &session.subject.observed))?;
     let (mut plan, searched, runs) = (shrinking.plan, shrinking.tally, shrinking.runs);
     let is_out_of_time = session.trials.is_out_of_time();
     if !reproduced && !is_out_of_time {

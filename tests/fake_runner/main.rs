@@ -7,6 +7,7 @@ mod campaign;
 mod end_to_end;
 mod fake;
 mod fake_cli;
+mod fixes;
 mod gate;
 mod new_findings;
 mod previous_release;
@@ -55,6 +56,10 @@ fn main() -> ExitCode {
         end_to_end::a_build_is_compared_with_the_last_release,
         end_to_end::a_finding_is_replayed_shrunk_and_bisected,
         end_to_end::a_shard_uploads_its_results_and_another_host_merges_them,
+        fixes::a_proof_needs_the_bug_on_the_old_build_and_none_on_the_new,
+        fixes::a_fix_is_proven_on_a_later_night_and_its_return_is_not_accepted,
+        fixes::a_killed_campaign_leaves_its_search_and_its_notification_to_the_next,
+        fixes::replays_run_concurrently_and_skip_trials_that_check_nothing,
         gate::shards_of_a_gate_have_one_verdict,
         gate::an_accepted_bug_passes_and_hides_no_other_bug,
         gate::an_acceptance_expires,

@@ -1,8 +1,10 @@
 //! Campaigns on consecutive builds, and the groups of their findings.
 
 use std::fs;
+use std::path::PathBuf;
 
 use keyquake_test_support::{recorded, run_dirs};
+use keyquake_trials::TrialNote;
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
@@ -11,7 +13,7 @@ use crate::end_to_end::{Cli, array, assert_contains, string};
 use crate::fake::Outcome;
 use crate::fake_cli::FakeCli;
 
-fn command(time: &str) -> String {
+pub fn command(time: &str) -> String {
     format!("campaign campaign.toml --time {time} --parallel 1 --seed 1 --json")
 }
 
@@ -23,7 +25,7 @@ fn write_bugs(cli: &FakeCli, bugs: &[&str]) {
 }
 
 /// Overwrites the binary in place.
-fn write_binary(cli: &FakeCli, text: &str) {
+pub fn write_binary(cli: &FakeCli, text: &str) {
     cli.write("campaign.toml", &format!("binary = [\"store\"]{CAMPAIGN}"));
     cli.scene().executable("store", text);
 }
@@ -54,10 +56,10 @@ pub fn a_third_bug_is_listed_first_as_a_regression(cli: &FakeCli) {
     }
     let listed = cli.run("findings").stdout;
     assert_contains(listed.lines().next().expect("a finding"), "(regression: ");
-    assert_eq!(
-        second["trials"]["all"],
-        run_dirs(&cli.path("runs")).len() - 2
-    );
+    // Besides the trials of both campaigns, only one run of each reproducer is stored.
+    let is_trial = |run: &PathBuf| TrialNote::read(run).reproduces.is_none();
+    let trials = run_dirs(&cli.path("runs")).into_iter().filter(is_trial);
+    assert_eq!(second["trials"]["all"], trials.count() - 2);
     cli.assert_no_leftovers();
 }
 
@@ -113,6 +115,9 @@ pub fn replays_are_limited_to_a_third_of_the_time_and_are_merged(cli: &FakeCli) 
         &merged,
         "undecided: 2 of 2 runs on this build, 0 of 2 on the previous one",
     );
+    // The previous build stays until the comparison is decided.
+    assert_eq!(first_result(&cli.run(&command("6m")).json()), "regression");
+    assert_eq!(cli.run(&command("21s")).json()["build"], "unchanged");
 }
 
 pub fn a_group_is_accepted_only_on_request(cli: &FakeCli) {
@@ -125,6 +130,10 @@ pub fn a_group_is_accepted_only_on_request(cli: &FakeCli) {
     ] {
         recorded::unpack(name, &cli.path("runs"));
     }
+    let all = cli.run("findings --json").json();
+    let [id, of] = [0, 1].map(|at| string(&all[at]["id"]));
+    assert_eq!(cli.run(&format!("findings duplicate {id} --of {id}")).code, 2);
+    assert_eq!(cli.run(&format!("findings duplicate {id} --of {of}")).code, 0);
     let all = cli.run("findings --json").json();
     let group = array(&all)
         .iter()

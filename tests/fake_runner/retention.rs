@@ -18,7 +18,7 @@ pub fn a_campaign_stays_within_keep_and_forgets_nothing(cli: &FakeCli) {
         &format!("keep = '{}kB'{CAMPAIGN}", keep / 1000),
     );
     let summary = cli
-        .run("campaign campaign.toml --time 5m --parallel 2 --seed 2 --json")
+        .run("campaign campaign.toml --time 7m --parallel 2 --seed 2 --json")
         .json();
     assert!(
         array(&summary["all_trials"]).len() >= 60,

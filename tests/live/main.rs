@@ -38,3 +38,4 @@ mod triggers;
 mod unprivileged;
 mod valid;
 mod vault;
+mod week;

@@ -9,7 +9,8 @@ use keyquake_results::escape::markdown::{code_block, inline};
 use keyquake_results::{RunDir, counted};
 
 use super::page::minute;
-use crate::findings::evidence::Evidence;
+use crate::findings::evidence::{Evidence, LogExcerpts};
+use crate::findings::listed::ListedFinding;
 use crate::findings::tracked::TrackedFinding;
 
 /// The number of log lines to show before the line that the finding quotes. Repetitive lines, which start with the same
@@ -20,19 +21,42 @@ const TRACE: usize = 16;
 /// The maximum number of characters per line. Some stores log an entire stack trace on one line.
 const LINE: usize = 400;
 
-/// Returns the bug report as Markdown. Parts of the run that cannot be read are omitted.
-pub fn markdown(finding: &TrackedFinding, run: &RunDir) -> String {
+/// Returns the bug report as Markdown. Parts of the run that cannot be read are omitted. `members` are the
+/// finding and the others of its group, as they are listed.
+pub fn markdown(
+    finding: &TrackedFinding,
+    members: &[&ListedFinding],
+    run: &RunDir,
+    logs: LogExcerpts,
+) -> String {
     let occurrence = &finding.occurrence;
     let Evidence {
         observed,
         node,
         counterexample,
         background,
-    } = Evidence::read(run, occurrence);
+    } = Evidence::read(run, occurrence, logs);
     let prose = |text: &str| inline(&without_paths(text, run.id()));
     let block = |language: &str, text: &str| code_block(language, &without_paths(text, run.id()));
     let mut text = format!("# {}\n\n", prose(&finding.title));
     let _ = writeln!(text, "**Severity:** {}\n", finding.severity);
+    let (own, others): (Vec<&ListedFinding>, Vec<_>) =
+        members.iter().partition(|one| one.finding.id == finding.id);
+    let investigation = own.first().map(|one| &one.investigation);
+    if let Some(status) = investigation
+        .filter(|one| one.fix.is_some())
+        .and_then(|one| one.status())
+    {
+        let _ = writeln!(text, "**Status:** {}\n", prose(&status));
+    }
+    for one in investigation.iter().flat_map(|one| &one.reproducers) {
+        let _ = writeln!(
+            text,
+            "**Needs:** {} (reproducer: {})\n",
+            prose(one.needs_text()),
+            one.summary()
+        );
+    }
     let _ = writeln!(text, "**Expected:** {}\n", prose(&occurrence.expectation()));
     let _ = writeln!(text, "**Observed:** {}\n", prose(&observed));
     let evidence = [counterexample, background].concat().join("\n");
@@ -40,8 +64,24 @@ pub fn markdown(finding: &TrackedFinding, run: &RunDir) -> String {
         let _ = writeln!(text, "**Evidence**\n\n{}\n", block("text", &evidence));
     }
     if let Some(message) = &occurrence.said {
-        let log = log(run, node.as_deref(), message).unwrap_or_else(|| shortened(message, LINE));
+        let excerpt = (logs == LogExcerpts::Included).then(|| log(run, node.as_deref(), message));
+        let log = excerpt
+            .flatten()
+            .unwrap_or_else(|| shortened(message, LINE));
         let _ = writeln!(text, "**The store's log**\n\n{}\n", block("text", &log));
+    }
+    for TrackedFinding {
+        id,
+        title,
+        severity,
+        ..
+    } in others.iter().map(|one| &one.finding)
+    {
+        let _ = writeln!(
+            text,
+            "**In the same group:** {id}, {} ({severity})\n",
+            prose(title)
+        );
     }
     if let Some(circumstances) = finding.only_seen() {
         let _ = writeln!(text, "Observed only {}.\n", prose(&circumstances));
@@ -58,8 +98,8 @@ pub fn markdown(finding: &TrackedFinding, run: &RunDir) -> String {
         minute(finding.last)
     );
     let _ = writeln!(text, "**Builds**\n");
-    for build in &finding.builds {
-        let _ = writeln!(text, "- {}", prose(build));
+    for build in finding.named_builds() {
+        let _ = writeln!(text, "- {}", prose(&build));
     }
     let plan = run.read_plan().unwrap_or_default();
     let _ = writeln!(

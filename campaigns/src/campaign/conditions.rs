@@ -126,11 +126,11 @@ fn those<const N: usize>(all: [(bool, Condition); N]) -> Conditions {
         .collect()
 }
 
-fn name(entry: &PlannedFault) -> String {
+pub(crate) fn name(entry: &PlannedFault) -> String {
     entry.call().unwrap_or(entry.kind.name).to_owned()
 }
 
-fn restarts(entry: &PlannedFault) -> bool {
+pub(crate) fn restarts(entry: &PlannedFault) -> bool {
     match entry.kind {
         kind if kind == &ROTATE_KEY => entry.call().is_none(),
         kind if kind.step => kind == &ROLL || kind == &SAVE,

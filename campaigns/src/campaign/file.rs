@@ -42,7 +42,7 @@ pub struct CampaignFile {
     pub keep: u64,
     /// The file of known findings, relative to this file's directory.
     pub known: Option<PathBuf>,
-    /// A shell command that a campaign runs in this file's directory for each new finding.
+    /// A shell command that a campaign runs in this file's directory for each new group of findings.
     pub on_new: Option<String>,
     /// The directory or S3 bucket to which shards upload their results, in the syntax of `--share`. Paths are relative
     /// to this file's directory.
@@ -90,6 +90,8 @@ pub struct GateRules {
     pub suite: SuiteSelection,
     /// Whether the suite also rolls the cluster back to the previous release.
     pub rollback: bool,
+    /// A copy of the campaigns' `reproducers` directory, relative to this file's directory.
+    pub reproducers: Option<PathBuf>,
     rounds: Option<NonZeroUsize>,
 }
 
@@ -149,6 +151,7 @@ impl Default for GateRules {
             startup_guards: false,
             suite: SuiteSelection::All(false),
             rollback: false,
+            reproducers: None,
             rounds: None,
         }
     }
@@ -234,6 +237,12 @@ impl Combine {
             && plan.faults.iter().all(|fault| is_listed(fault.kind))
     }
 
+    /// Returns the seeded bugs that random trials may have.
+    pub fn seeded_bugs(&self) -> impl Iterator<Item = &str> {
+        let names = self.bug.iter().flat_map(|entry| entry.split(','));
+        names.map(str::trim).filter(|bug| *bug != "none")
+    }
+
     /// Returns whether any random trial may use a KMS.
     pub fn has_kms(&self) -> bool {
         self.kms.iter().any(|source| *source != KekSource::FILE)
@@ -309,6 +318,16 @@ impl CampaignFile {
         Ok(plan)
     }
 
+    /// Gives the plan of an earlier trial the current description of the store, and one of this file's runtimes.
+    pub fn adapt(&self, plan: &mut Plan) {
+        let (cluster, runtimes) = (&mut plan.cluster, self.combine.runtimes());
+        cluster.system = self.system;
+        if !runtimes.contains(&cluster.runtime) {
+            (cluster.runtime, cluster.network, cluster.first_port) =
+                (runtimes[0], Default::default(), None);
+        }
+    }
+
     /// Returns the runtimes of all trials, including the fixed plans.
     pub fn runtimes(&self) -> anyhow::Result<Vec<RuntimeName>> {
         let mut all = self.combine.runtimes().to_vec();
@@ -371,6 +390,7 @@ impl CampaignFile {
                 resolve(dir, share).display().to_string()
             }
         });
+        self.gate.reproducers = self.gate.reproducers.map(|path| resolve(dir, path));
         self.gate.baseline = self.gate.baseline.map(|baseline| resolve(dir, baseline));
         self
     }

@@ -9,11 +9,12 @@ use keyquake_judge::Verdict;
 use keyquake_trials::JobShard;
 use serde::Deserialize;
 
-use super::page::{circumstances, minute, outlook};
+use super::page::{circumstances, minute, outlook, verdict_line};
 use super::section::{LinkedText, Section};
 use super::stored::{FORMAT, StoredSummary};
-use super::summary::CampaignSummary;
+use super::summary::{CampaignSummary, verdict};
 use crate::findings::catch_up::SUMMARIES;
+use crate::findings::listed::ListedFinding;
 use crate::findings::origin::BuildComparisons;
 use crate::findings::totals::CampaignId;
 use crate::upgrade::summaries::MarkdownSummary;
@@ -104,10 +105,23 @@ impl CampaignHead {
         })
     }
 
-    /// Reads the rest of the summary.
-    pub fn load(&self) -> Option<StoredCampaign> {
+    /// Reads the rest of the summary. Its verdict follows the `findings` as they are now, because the user may have
+    /// accepted some since.
+    pub fn load(&self, findings: &[&ListedFinding]) -> Option<StoredCampaign> {
         match StoredSummary::read(&self.path.with_added_extension("json")) {
-            Ok(stored) => Some(StoredCampaign::of(stored.headline, &stored.summary)),
+            Ok(StoredSummary {
+                mut headline,
+                mut summary,
+                ..
+            }) => {
+                let seen = findings.iter().copied().filter(|one| one.tonight > 0);
+                let open = Vec::from_iter(seen.clone().filter(|one| one.is_open()));
+                if let Some(first) = headline.first_mut().filter(|_| seen.count() > 0) {
+                    summary.verdict = verdict(!open.is_empty(), &summary.gaps);
+                    *first = verdict_line(&summary, summary.verdict, &open);
+                }
+                Some(StoredCampaign::of(headline, &summary))
+            }
             Err(_) => MarkdownSummary::read(&self.path.with_added_extension("md"))
                 .map(StoredCampaign::from),
         }
@@ -168,7 +182,7 @@ mod tests {
     fn read(results: &Path) -> Vec<StoredCampaign> {
         super::read(results)
             .iter()
-            .filter_map(CampaignHead::load)
+            .filter_map(|one| one.load(&[]))
             .collect()
     }
 

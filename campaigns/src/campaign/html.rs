@@ -5,12 +5,16 @@ use keyquake_results::counted;
 use maud::{Markup, html};
 
 use super::history::StoredCampaign;
-use super::page::{minute, seen_lists};
-use super::section::table;
-use crate::findings::listed::{ListedFinding, ListedGroup, without_duplicates};
+use super::page::{minute, partition};
+use super::section::rows_only;
+use crate::findings::investigation::Reproducer;
+use crate::findings::listed::{FindingList, ListedFinding, ListedGroup};
 
 /// The maximum number of characters of an explanation.
 const SHOWN: usize = 200;
+const EARLIER: &str = "Earlier findings";
+/// A table with more rows is collapsed. So are the findings of a list beyond this many groups.
+const ROWS: usize = 8;
 
 pub struct CampaignPage<'a> {
     pub findings: Vec<&'a ListedFinding>,
@@ -26,17 +30,23 @@ impl CampaignPage<'_> {
     /// Renders the body of the page. `tested` names the builds, and `live` follows the campaign's findings.
     pub fn body(&self, campaign: &StoredCampaign, tested: Option<&str>, live: &Markup) -> Markup {
         let verdict = campaign.verdict;
-        let (seen, mut unseen): (Vec<&ListedFinding>, Vec<_>) =
-            self.findings.iter().partition(|one| one.tonight > 0);
-        unseen.retain(|one| {
-            seen.iter()
-                .all(|other| other.finding.signature != one.finding.signature)
-        });
-        let (absent, earlier): (Vec<_>, Vec<_>) = without_duplicates(unseen.into_iter())
+        let [current, others] = partition(&self.findings);
+        let (absent, earlier): (Vec<_>, Vec<_>) = others
             .into_iter()
-            .partition(|one| one.previously > 0);
+            .partition(|one| one.previously > 0 && !one.is_fixed());
         let (absent, untested): (Vec<_>, Vec<_>) =
             absent.into_iter().partition(|one| one.could_show[0] > 0);
+        let mut lists =
+            Vec::from(FindingList::ALL.map(|list| (list.title(), list.select(&current))));
+        lists.extend([("Not seen again", absent), ("Not tested", untested)]);
+        let tables = campaign.tables.iter().filter(|one| !one.rows.is_empty());
+        let titles = lists
+            .iter()
+            .filter(|(_, list)| !list.is_empty())
+            .map(|(title, _)| *title);
+        let titles = titles
+            .chain(tables.clone().map(|one| one.title.as_str()))
+            .chain((!earlier.is_empty()).then_some(EARLIER));
         html! {
             header {
                 h1 {
@@ -51,14 +61,17 @@ impl CampaignPage<'_> {
                     }
                     @if let Some(tested) = tested { p.soft { (tested) } }
                 }
+                nav aria-label="Sections" { @for title in titles { a href={ "#" (anchor(title)) } { (title) } } }
             }
             main {
-                @for (title, findings) in seen_lists(seen.into_iter()) { (self.list(title, &findings)) }
-                (self.list("Not seen again", &absent))
-                (self.list("Not tested", &untested))
+                @for (title, findings) in &lists { (self.list(title, findings)) }
                 (live)
-                @for one in &campaign.tables { (table(&one.title, &one.heads, &one.rows, self.run_url)) }
-                (self.list("Earlier findings", &earlier))
+                @for one in tables {
+                    @let table = rows_only(&one.heads, &one.rows, self.run_url);
+                    h2 id=(anchor(&one.title)) { (one.title) }
+                    @if one.rows.len() > ROWS { details { summary { (counted(one.rows.len(), "row")) } (table) } } @else { (table) }
+                }
+                (self.list(EARLIER, &earlier))
             }
             footer.wrap {
                 p { "Last updated " (minute(campaign.finished)) "." }
@@ -67,33 +80,42 @@ impl CampaignPage<'_> {
         }
     }
 
-    /// Renders findings under their probable causes, or nothing if there are none.
+    /// Renders findings in their groups, or nothing if there are none.
     pub fn list(&self, title: &str, findings: &[&ListedFinding]) -> Markup {
         let groups = ListedGroup::all(findings.iter().copied());
+        let (first, rest) = groups.split_at(groups.len().min(ROWS));
+        html! {
+            @if !findings.is_empty() {
+                h2 id=(anchor(title)) { (title) " " span.tag {
+                    (findings.len())
+                    @if groups.len() < findings.len() { " in " (counted(groups.len() as u64, "group")) }
+                } }
+                (self.table(first))
+                @if !rest.is_empty() { details { summary { (counted(rest.len(), "more group")) } (self.table(rest)) } }
+            }
+        }
+    }
+
+    fn table(&self, groups: &[ListedGroup<'_>]) -> Markup {
         let heads = [
             "Finding",
             "Severity",
             "Description",
+            "Reproducer",
             "Trials",
             "Previous campaign",
         ];
         let heads = &heads[..heads.len() - usize::from(!self.has_previous)];
         html! {
-            @if !findings.is_empty() {
-                h2 { (title) " " span.tag {
-                    (findings.len())
-                    @if groups.len() < findings.len() { " in " (counted(groups.len() as u64, "group")) }
-                } }
-                table.rows.grouped {
-                    thead { tr { @for head in heads { th.nowrap scope="col" { (head) } } } }
-                    @for group in groups {
-                        @let heading = group.heading();
-                        tbody.group[heading.is_some()] {
-                            @if let Some(heading) = heading {
-                                tr.cause { th.wrap scope="rowgroup" colspan=(heads.len()) { (heading) } }
-                            }
-                            @for (at, one) in group.members.iter().enumerate() { (self.row(one, at == 0)) }
+            table.rows.grouped {
+                thead { tr { @for head in heads { th.nowrap scope="col" { (head) } } } }
+                @for group in groups {
+                    @let heading = group.heading();
+                    tbody.group[heading.is_some()] {
+                        @if let Some(heading) = heading {
+                            tr.cause { th.wrap scope="rowgroup" colspan=(heads.len()) { (heading) } }
                         }
+                        @for (at, one) in group.members.iter().enumerate() { (self.row(one, at == 0)) }
                     }
                 }
             }
@@ -102,6 +124,11 @@ impl CampaignPage<'_> {
 
     fn row(&self, one: &ListedFinding, is_first: bool) -> Markup {
         let (finding, status) = (&one.finding, one.status());
+        let needs = one
+            .investigation
+            .reproducers
+            .iter()
+            .filter_map(|one| one.needs.as_ref());
         let share = |shown: usize, of: usize| {
             if of == 0 {
                 "not tested".to_owned()
@@ -116,10 +143,13 @@ impl CampaignPage<'_> {
                 td.wrap {
                     @if is_first { strong { (finding.title) } } @else { (finding.title) }
                     @if !status.is_empty() { " " em.tag { "(" (status) ")" } }
-                    @if is_first || one.reopened.is_some() {
+                    @for needs in needs.clone() { span.meaning { "Needs: " (needs.text) } }
+                    @if (is_first && needs.count() == 0) || one.reopened.is_some() {
                         span.meaning { (shortened(&finding.occurrence.explanation, SHOWN)) }
                     }
+                    @if let Some(blocked) = finding.blocks.describe() { span.meaning { "Blocks " (blocked) } }
                 }
+                td.nowrap data-name="Reproducer" { (one.reproducer().map_or("none".to_owned(), Reproducer::summary)) }
                 td.nowrap data-name="Trials" {
                     @if self.has_campaign { (share(one.tonight, one.could_show[0])) } @else { (finding.count) " in total" }
                 }
@@ -127,4 +157,10 @@ impl CampaignPage<'_> {
             }
         }
     }
+}
+
+fn anchor(title: &str) -> String {
+    title
+        .to_lowercase()
+        .replace(|ch: char| !ch.is_alphanumeric(), "-")
 }

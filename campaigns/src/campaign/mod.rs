@@ -14,7 +14,7 @@ pub mod batches;
 pub mod bug_report;
 pub mod build_change;
 pub mod chooser;
-mod conditions;
+pub(crate) mod conditions;
 pub mod dry_run;
 pub mod example;
 mod fault_mix;

@@ -9,6 +9,8 @@ use keyquake_trials::progress::print_timestamped;
 use super::bug_report;
 use super::on_new::{NewFinding, OnNew};
 use super::summary::CampaignSummary;
+use crate::findings::evidence::LogExcerpts;
+use crate::findings::listed::ListedFinding;
 
 /// Announces new findings on stderr and through the campaign file's `on-new` command.
 #[derive(Default)]
@@ -26,7 +28,7 @@ impl NewFindings {
     }
 
     /// Announces the findings that are new and not accepted. Returns whether there were any.
-    pub fn announce(&mut self, summary: &CampaignSummary, results: &Path) -> bool {
+    pub fn announce(&mut self, summary: &CampaignSummary) -> bool {
         let mut is_any = false;
         for listed in summary.open.iter().filter(|one| one.is_new) {
             let finding = &listed.finding;
@@ -34,28 +36,43 @@ impl NewFindings {
                 continue;
             }
             is_any = true;
-            let one = &finding.occurrence;
-            let sentence = format!("{} {}: {}", one.invariant, one.anomaly, one.explanation);
             let name = format!(
                 "finding {}: {} ({})",
                 finding.id, finding.title, finding.severity
             );
-            match &listed.reopened {
-                Some(reason) => print_timestamped(format_args!("reopened {name}: {reason}")),
-                None => print_timestamped(format_args!("new {name}")),
-            }
-            let run = Runs::at(results).find(&finding.shortest);
-            if let (Some(command), Ok(run)) = (&self.command, run) {
-                let path = std::path::absolute(run.path());
-                command.notify(NewFinding {
-                    id: finding.id.clone(),
-                    sentence,
-                    run: path.unwrap_or_else(|_| run.path().to_owned()),
-                    report: bug_report::markdown(finding, &run),
-                });
+            match (&listed.reopened, listed.investigation.undone_fix()) {
+                (Some(reason), _) => print_timestamped(format_args!("reopened {name}: {reason}")),
+                (_, Some(_)) => print_timestamped(format_args!("{name}: {}", listed.status())),
+                _ => print_timestamped(format_args!("new {name}")),
             }
         }
         is_any
+    }
+
+    /// Returns the IDs of the announced findings, if there is a command to notify.
+    pub fn to_notify(&self) -> impl Iterator<Item = &String> {
+        self.announced.iter().filter(|_| self.command.is_some())
+    }
+
+    /// Runs the command for a finding and the `members` of its group. Returns false if there is no command or run.
+    pub fn notify(
+        &self,
+        listed: &ListedFinding,
+        members: &[&ListedFinding],
+        results: &Path,
+    ) -> bool {
+        let (finding, one) = (&listed.finding, &listed.finding.occurrence);
+        let (Some(command), Ok(run)) = (&self.command, Runs::at(results).find(&finding.shortest))
+        else {
+            return false;
+        };
+        command.notify(NewFinding {
+            id: finding.id.clone(),
+            sentence: format!("{} {}: {}", one.invariant, one.anomaly, one.explanation),
+            run: std::path::absolute(run.path()).unwrap_or_else(|_| run.path().to_owned()),
+            report: bug_report::markdown(finding, members, &run, LogExcerpts::Included),
+        });
+        true
     }
 
     /// Waits for the `on-new` command to finish.

@@ -32,11 +32,11 @@ use super::progress::how;
 use super::session::CampaignWork;
 use super::summary::{CampaignSummary, SummarizedCampaign};
 use crate::findings::known::KnownFile;
+use crate::findings::listed::ListedFinding;
 use crate::findings::masking::companion;
 use crate::findings::retention::Retention;
 use crate::findings::store::TrialStore;
 use crate::findings::totals::CampaignId;
-use crate::findings::tracked::TrackedFinding;
 use crate::share::uploads::Uploads;
 
 /// The time that a trial needs in addition to its workloads, for starting the cluster and checking the results.
@@ -60,6 +60,7 @@ pub struct TrialReason {
     pub part: Option<JobShard>,
     /// The start of the campaign.
     pub campaign: Option<Timestamp>,
+    pub build_name: Option<String>,
 }
 
 /// The trial queue of a campaign. It chooses trials and records their results until the deadline.
@@ -83,8 +84,10 @@ pub struct CampaignQueue<'a> {
     pub until_found: bool,
     /// Whether a new finding has stopped the campaign.
     pub has_found: bool,
-    /// The findings of this campaign that are not accepted.
-    pub open: Vec<TrackedFinding>,
+    /// All findings of the store, as of the last page.
+    pub listed: Vec<ListedFinding>,
+    /// The name that the user gave the build, if it is a single binary or image.
+    pub build_name: Option<String>,
     pub previous: Option<CampaignId>,
     pub avoidance: Avoidance,
     /// The command line that started the campaign.
@@ -141,14 +144,38 @@ impl CampaignQueue<'_> {
         if let Some(uploads) = &mut self.uploads {
             uploads.update(None, |work| work.notes.clone_from(&self.notes));
         }
-        self.open = summary.open.iter().map(|one| one.finding.clone()).collect();
         let known = summary.known.iter();
         let companions = known.filter_map(|one| companion(&one.finding, self.store.totals()));
         self.avoidance.of_accepted = companions.map(|one| one.feature).collect();
-        if self.new_findings.announce(&summary, self.results) && self.until_found {
+        if self.new_findings.announce(&summary) && self.until_found {
             self.has_found = true;
             self.stop.stop("a new finding");
         }
+        self.listed = [summary.open, summary.known, summary.gone, summary.earlier]
+            .into_iter()
+            .flatten()
+            .collect();
+        self.listed
+            .sort_by_cached_key(|one| (one.list(), one.finding.rank()));
+    }
+
+    /// Returns the number of this campaign's findings that are not accepted.
+    fn open(&self) -> usize {
+        self.listed
+            .iter()
+            .filter(|one| one.tonight > 0 && one.is_open())
+            .count()
+    }
+
+    /// Returns whether any trial of this campaign may have a seeded bug.
+    pub fn has_bug(&self, bug: &str) -> bool {
+        let of_plans = self.fixed.all.iter().flat_map(|one| &one.plan.cluster.bugs);
+        (self
+            .file
+            .combine
+            .seeded_bugs()
+            .chain(of_plans.map(String::as_str)))
+        .any(|own| own == bug)
     }
 
     /// Returns the reason for a trial of this campaign, without a plan's details.
@@ -156,6 +183,7 @@ impl CampaignQueue<'_> {
         TrialReason {
             part: self.part.clone(),
             campaign: Some(self.began),
+            build_name: self.build_name.clone(),
             ..TrialReason::default()
         }
     }
@@ -225,10 +253,8 @@ impl CampaignQueue<'_> {
             return Ok(NextTrial::Nothing);
         }
         let slots = left.div_duration_f64(one) as usize;
-        if self
-            .batches
-            .is_due(self.repeats.len(), slots, !self.open.is_empty())
-        {
+        let is_violated = self.open() > 0;
+        if self.batches.is_due(self.repeats.len(), slots, is_violated) {
             let next = self.repeats.pop_front();
             return Ok(next.map_or(NextTrial::Nothing, NextTrial::Alone));
         }
@@ -296,6 +322,7 @@ impl TrialQueue for CampaignQueue<'_> {
             plan: fixed.as_ref().map(|file| file.display().to_string()),
             part: part.clone(),
             campaign: trial.about.campaign,
+            build_name: trial.about.build_name.clone(),
             ..TrialNote::default()
         };
         examine(finished, note)
@@ -313,7 +340,7 @@ impl TrialQueue for CampaignQueue<'_> {
         let (reached, all) = self.chooser.agenda.progress();
         format!(
             "{done} done, {}, {reached} of {all} situations reached, ends at {}",
-            counted(self.open.len() as u64, "open finding"),
+            counted(self.open() as u64, "open finding"),
             (clock::local() + self.time_left()).strftime("%H:%M")
         )
     }

@@ -1,5 +1,4 @@
-//! Runs the campaign file's `on-new` command for each new finding. The command runs on a separate thread, so that it
-//! does not delay trials.
+//! Runs the campaign file's `on-new` command on a separate thread, so that it does not delay trials.
 
 use std::fs::{self, File};
 use std::io;

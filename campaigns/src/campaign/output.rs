@@ -43,15 +43,7 @@ fn html(summary: &CampaignSummary, results: &Path) -> String {
         has("report.html").then(|| report_url(run)).or_else(note)
     };
     let page = CampaignPage {
-        findings: [
-            &summary.open,
-            &summary.known,
-            &summary.gone,
-            &summary.earlier,
-        ]
-        .into_iter()
-        .flatten()
-        .collect(),
+        findings: summary.findings(),
         has_campaign: true,
         has_previous: summary.has_previous,
         finding_url: &|one| run_url(&one.finding.shortest),
@@ -61,7 +53,7 @@ fn html(summary: &CampaignSummary, results: &Path) -> String {
     let tested = summary
         .system
         .as_ref()
-        .map(|system| tested(system, &summary.builds));
+        .map(|system| tested(system, &summary.builds, &summary.build_names));
     document(
         &campaign.title(),
         &page.body(&campaign, tested.as_deref(), &Markup::default()),

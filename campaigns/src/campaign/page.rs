@@ -13,7 +13,8 @@ use super::progress::percent;
 use super::reach;
 use super::section::{LinkedText, Section};
 use super::summary::{CampaignSummary, ListedShard, ListedTrial};
-use crate::findings::listed::{ListedFinding, ListedGroup, without_duplicates};
+use crate::findings::investigation::Reproducer;
+use crate::findings::listed::{FindingList, ListedFinding, ListedGroup, without_duplicates};
 use crate::findings::origin::FindingOrigin;
 
 /// The length of an abbreviated digest: `sha256:` and 12 digits.
@@ -99,32 +100,42 @@ fn phase_label(phase: &str) -> &str {
     }
 }
 
-/// Divides the findings that occurred in a campaign into lists, each with its title.
-pub(super) fn seen_lists<'a>(
-    seen: impl Iterator<Item = &'a ListedFinding> + Clone,
-) -> [(&'static str, Vec<&'a ListedFinding>); 3] {
-    let (open, known): (Vec<_>, _) = without_duplicates(seen)
-        .into_iter()
-        .partition(|one| one.is_open());
-    let (regressions, others) = open.into_iter().partition(|one| one.is_regression());
-    [
-        ("Regressions", regressions),
-        ("Findings", others),
-        ("Known findings", known),
-    ]
+/// Divides findings into those that describe a campaign's build, and the others. The former have occurred in the
+/// campaign, or have just been fixed, or have come back.
+pub(super) fn partition<'a>(all: &[&'a ListedFinding]) -> [Vec<&'a ListedFinding>; 2] {
+    let (current, mut others): (Vec<&ListedFinding>, Vec<_>) = all.iter().partition(|one| {
+        one.tonight > 0 || matches!(one.list(), FindingList::Regressions | FindingList::Fixed)
+    });
+    others.retain(|one| {
+        current
+            .iter()
+            .all(|other| other.finding.signature != one.finding.signature)
+    });
+    [current, others].map(|part| without_duplicates(part.into_iter()))
 }
 
 fn sections(summary: &CampaignSummary) -> Vec<Section> {
-    let lists = seen_lists(summary.open.iter().chain(&summary.known));
-    let gone = ("No longer seen", summary.gone.iter().collect());
-    let findings = lists.into_iter().chain([gone]).map(|(title, findings)| {
-        let heads = &["finding", "severity", "title", "trials", "status"];
-        Section::new(
-            title,
-            heads,
-            ListedGroup::all(findings).iter().flat_map(group_rows),
-        )
-    });
+    let [current, _] = partition(&summary.findings());
+    let lists = FindingList::ALL.map(|list| (list.title(), list.select(&current)));
+    let gone = summary.gone.iter().filter(|one| !one.is_fixed());
+    let findings = lists
+        .into_iter()
+        .chain([("No longer seen", gone.collect())])
+        .map(|(title, findings)| {
+            let heads = &[
+                "finding",
+                "severity",
+                "title",
+                "trials",
+                "reproducer",
+                "status",
+            ];
+            Section::new(
+                title,
+                heads,
+                ListedGroup::all(findings).iter().flat_map(group_rows),
+            )
+        });
     findings.chain(circumstances(summary)).collect()
 }
 
@@ -199,7 +210,7 @@ fn feature_name(feature: &str) -> String {
 fn group_rows(group: &ListedGroup<'_>) -> Vec<Vec<String>> {
     let heading = group
         .heading()
-        .map(|text| ["group", "", &text, "", ""].map(str::to_owned).into());
+        .map(|text| ["group", "", &text, "", "", ""].map(str::to_owned).into());
     let members = group.labelled().map(|(label, one)| {
         let finding = &one.finding;
         vec![
@@ -207,26 +218,37 @@ fn group_rows(group: &ListedGroup<'_>) -> Vec<Vec<String>> {
             finding.severity.to_string(),
             finding.title.clone(),
             one.tonight.to_string(),
+            one.reproducer()
+                .map(Reproducer::summary)
+                .unwrap_or_default(),
             one.status(),
         ]
     });
     heading.into_iter().chain(members).collect()
 }
 
-/// Returns the reason for the verdict.
-fn reason(summary: &CampaignSummary) -> String {
-    let findings = match (summary.verdict, summary.gaps.first()) {
-        (Verdict::Violated, _) => open_findings(&summary.open),
+/// Returns the first line of a summary, which has the verdict and its reason. `open` are the findings of the campaign
+/// that are not accepted.
+pub(super) fn verdict_line(
+    summary: &CampaignSummary,
+    verdict: Verdict,
+    open: &[&ListedFinding],
+) -> String {
+    let findings = match (verdict, summary.gaps.first()) {
+        (Verdict::Violated, _) => open_findings(open),
         (Verdict::Inconclusive, Some(why)) => why.clone(),
         _ => "no open findings".to_owned(),
     };
-    match summary.build {
-        Some(change) => format!("{findings}; {change}"),
-        None => findings,
+    let so_far = if summary.in_progress { " so far" } else { "" };
+    let mut text = format!("{verdict}{so_far}: {findings}");
+    if !summary.fixed.is_empty() {
+        text += &format!("; {} fixed", summary.fixed.len());
     }
+    text.extend(summary.build.map(|change| format!("; {change}")));
+    text
 }
 
-fn open_findings(open: &[ListedFinding]) -> String {
+fn open_findings(open: &[&ListedFinding]) -> String {
     let count = |is_counted: fn(&ListedFinding) -> bool| {
         open.iter().filter(|one| is_counted(one)).count() as u64
     };
@@ -234,7 +256,7 @@ fn open_findings(open: &[ListedFinding]) -> String {
     if let regressions @ 1.. = count(ListedFinding::is_regression) {
         text = format!("{} among {text}", counted(regressions, "regression"));
     }
-    let groups = ListedGroup::all(open).len();
+    let groups = ListedGroup::all(open.iter().copied()).len();
     if groups < open.len() {
         text += &format!(" in {}", counted(groups as u64, "group"));
     }
@@ -263,8 +285,6 @@ pub(super) fn outlook(summary: &CampaignSummary) -> impl Iterator<Item = String>
 
 /// Returns the two lines at the top of a summary: the verdict with its reason, and the trial counts.
 pub(super) fn headline(summary: &CampaignSummary) -> [String; 2] {
-    let what = reason(summary);
-    let so_far = if summary.in_progress { " so far" } else { "" };
     let trials = &summary.trials;
     let counts = format!(
         "{} ({} valid, {} violated, {} inconclusive, {} failed), up to {} in parallel, {:.0} per hour",
@@ -276,11 +296,18 @@ pub(super) fn headline(summary: &CampaignSummary) -> [String; 2] {
         trials.parallel,
         summary.per_hour()
     );
-    [format!("{}{so_far}: {what}", summary.verdict), counts]
+    [
+        verdict_line(summary, summary.verdict, &Vec::from_iter(&summary.open)),
+        counts,
+    ]
 }
 
 /// Returns a sentence that names the store and its builds, each with the releases that it ran as.
-pub fn tested<'a>(system: &str, builds: impl IntoIterator<Item = &'a String>) -> String {
+pub fn tested<'a>(
+    system: &str,
+    builds: impl IntoIterator<Item = &'a String>,
+    names: &BTreeMap<String, String>,
+) -> String {
     let mut by_digest: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for (releases, digest) in builds.into_iter().filter_map(|build| build.split_once(' ')) {
         by_digest
@@ -289,10 +316,11 @@ pub fn tested<'a>(system: &str, builds: impl IntoIterator<Item = &'a String>) ->
             .extend(releases.split('+'));
     }
     let builds = by_digest.into_iter().map(|(digest, releases)| {
-        format!(
-            ", build {digest:.DIGEST$} ({})",
-            Vec::from_iter(releases).join(", ")
-        )
+        let name = names
+            .get(digest)
+            .cloned()
+            .unwrap_or_else(|| format!("{digest:.DIGEST$}"));
+        format!(", build {name} ({})", Vec::from_iter(releases).join(", "))
     });
     format!("Store: {system}{}", String::from_iter(builds))
 }
@@ -314,7 +342,10 @@ pub fn markdown(summary: &CampaignSummary) -> String {
         text += &format!("\n{line}\n");
     }
     if let Some(system) = &summary.system {
-        text += &format!("\n{}\n", inline(&tested(system, &summary.builds)));
+        text += &format!(
+            "\n{}\n",
+            inline(&tested(system, &summary.builds, &summary.build_names))
+        );
     }
     for section in sections(summary) {
         text += &section.markdown();

@@ -36,6 +36,7 @@ impl CampaignQueue<'_> {
         };
         let rows = totals.rows.iter().rev().filter(|(id, row)| {
             may_be_load(row.verdict, row.parallel)
+                && row.reproduces.is_none()
                 && totals.key(row).system == system
                 && !totals.repeated.contains(*id)
                 && is_doubtful(row)

@@ -124,14 +124,25 @@ pub fn table(
     html! {
         @if !rows.is_empty() {
             h2 { (title) }
-            table class="rows" {
-                thead { tr { @for head in heads { th scope="col" { (head) } } } }
-                tbody {
-                    @for row in rows {
-                        tr {
-                            @for (at, (head, cell)) in heads.iter().zip(row).enumerate() {
-                                td class=[(at == 0 && row.len() > 1).then_some("id")] data-name=[(at > 0).then_some(head)] { (cell.linked(run_url)) }
-                            }
+            (rows_only(heads, rows, run_url))
+        }
+    }
+}
+
+/// Renders a table without a heading.
+pub fn rows_only(
+    heads: &[impl Render],
+    rows: &[Vec<LinkedText>],
+    run_url: &dyn Fn(&str) -> Option<String>,
+) -> Markup {
+    html! {
+        table class="rows" {
+            thead { tr { @for head in heads { th scope="col" { (head) } } } }
+            tbody {
+                @for row in rows {
+                    tr {
+                        @for (at, (head, cell)) in heads.iter().zip(row).enumerate() {
+                            td class=[(at == 0 && row.len() > 1).then_some("id")] data-name=[(at > 0).then_some(head)] { (cell.linked(run_url)) }
                         }
                     }
                 }

@@ -16,7 +16,7 @@ use super::inconclusive::{CampaignNotes, inconclusive_reasons, once};
 use super::reach::{ListedSituation, never_reached, situations};
 use crate::findings::catch_up::ResultsLedger;
 use crate::findings::known::KnownFindings;
-use crate::findings::listed::{CampaignScope, ListedFinding, list};
+use crate::findings::listed::{CampaignScope, FindingList, ListedFinding, list};
 use crate::findings::origin::BuildComparisons;
 use crate::findings::totals::{CampaignId, TrialRow, TrialSet};
 use crate::share::jobs::ShardState;
@@ -44,6 +44,9 @@ pub struct CampaignSummary {
     /// The binaries and images that the trials ran, as release and digest.
     #[serde(default)]
     pub builds: BTreeSet<String>,
+    /// See [`TrialRecord::build_names`].
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub build_names: BTreeMap<String, String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub build: Option<BuildChange>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -62,6 +65,9 @@ pub struct CampaignSummary {
     /// Earlier findings that were expected to recur in this campaign, but did not.
     #[serde(skip_deserializing)]
     pub gone: Vec<ListedFinding>,
+    /// The IDs of the findings whose fix this campaign has proven.
+    #[serde(default)]
+    pub fixed: BTreeSet<String>,
     /// The other findings that did not occur in this campaign.
     #[serde(skip)]
     pub earlier: Vec<ListedFinding>,
@@ -206,7 +212,7 @@ impl CampaignSummary {
         };
         let includes =
             |row: &TrialRow| row.started <= campaign.until && totals.key(row).system == system;
-        let mut findings = list(ledger.findings(known, &includes), known, &scope);
+        let mut findings = list(ledger, &includes, known, &scope);
         for one in &mut findings {
             one.finding
                 .trials
@@ -214,6 +220,10 @@ impl CampaignSummary {
         }
         let rated = totals.store(system).map_or(0, |store| store.rated);
         let forecast = FindingForecast::of(&findings, rated, scope.trials.rated());
+        let fixed = findings
+            .iter()
+            .filter(|one| one.list() == FindingList::Fixed);
+        let fixed = fixed.map(|one| one.finding.id.clone()).collect();
         let (seen, unseen): (Vec<_>, Vec<_>) =
             findings.into_iter().partition(|one| one.tonight > 0);
         let (resolved, earlier) = unseen.into_iter().partition(|one| {
@@ -230,11 +240,7 @@ impl CampaignSummary {
         );
         let valid = (tonight.iter()).filter(|one| one.verdict == Some(Verdict::Valid));
         CampaignSummary {
-            verdict: match (open.is_empty(), gaps.is_empty()) {
-                (false, _) => Verdict::Violated,
-                (true, false) => Verdict::Inconclusive,
-                (true, true) => Verdict::Valid,
-            },
+            verdict: verdict(!open.is_empty(), &gaps),
             gaps,
             in_progress: false,
             command: String::new(),
@@ -244,6 +250,11 @@ impl CampaignSummary {
                 .flat_map(|trial| &trial.builds)
                 .cloned()
                 .collect(),
+            build_names: tonight
+                .iter()
+                .flat_map(|trial| trial.build_names.clone())
+                .collect(),
+            fixed,
             began: started,
             ended: clock::timestamp(),
             open,
@@ -271,10 +282,26 @@ impl CampaignSummary {
         }
     }
 
+    /// Returns all findings of the store, including those of earlier campaigns.
+    pub fn findings(&self) -> Vec<&ListedFinding> {
+        [&self.open, &self.known, &self.gone, &self.earlier]
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+
     /// Returns the rate of the trials that did run.
     pub fn per_hour(&self) -> f64 {
         let hours = (self.ended - self.began).as_secs_f64() / 3600.0;
         (self.trials.all - self.trials.failed) as f64 / hours.max(1e-6)
+    }
+}
+
+pub(super) fn verdict(has_open_findings: bool, gaps: &[String]) -> Verdict {
+    match (has_open_findings, gaps.is_empty()) {
+        (true, _) => Verdict::Violated,
+        (false, false) => Verdict::Inconclusive,
+        (false, true) => Verdict::Valid,
     }
 }
 

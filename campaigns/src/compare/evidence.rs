@@ -22,10 +22,30 @@ pub struct BuildEvidence {
     has_previous: bool,
     /// The number of plans in all shards.
     total_plans: usize,
+    on_previous: OldSymptoms,
+}
+
+#[derive(Default)]
+struct OldSymptoms {
     /// The distinct violations of the previous release under any plan.
-    on_previous: Vec<ViolationGroup>,
+    violations: Vec<ViolationGroup>,
     /// The IDs of the invariants that they violate.
-    violated: BTreeSet<String>,
+    invariants: BTreeSet<String>,
+}
+
+impl OldSymptoms {
+    fn add(&mut self, sample: &BuildSample) {
+        for (found, violation) in sample.violations() {
+            if !self.covers(violation) {
+                self.violations.push(violation.clone());
+                self.invariants.insert(found.invariant.clone());
+            }
+        }
+    }
+
+    fn covers(&self, violation: &ViolationGroup) -> bool {
+        self.violations.iter().any(|one| one.covers(violation))
+    }
 }
 
 pub struct PlanEvidence {
@@ -40,8 +60,7 @@ impl BuildEvidence {
             plans: Vec::new(),
             has_previous,
             total_plans,
-            on_previous: Vec::new(),
-            violated: BTreeSet::new(),
+            on_previous: OldSymptoms::default(),
         };
         for samples in plans {
             evidence.push(samples);
@@ -67,6 +86,12 @@ impl BuildEvidence {
             .filter(|one| one.result == ComparisonResult::Regression)
     }
 
+    /// Records symptoms that the store had before, under other plans.
+    pub fn add_old_symptoms(&mut self, sample: &BuildSample) {
+        self.on_previous.add(sample);
+        self.decide(|_, _| true);
+    }
+
     /// Adds a plan, and returns its position.
     pub fn add_plan(&mut self, samples: PlanSamples) -> usize {
         self.push(samples);
@@ -75,12 +100,12 @@ impl BuildEvidence {
     }
 
     pub fn add_trial(&mut self, position: usize, side: BuildSide, sample: BuildSample) {
-        let known = self.on_previous.len();
+        let known = self.on_previous.violations.len();
         self.plans[position].samples.push(side, sample);
         self.count(position);
         self.decide(|evidence, one| {
             let mut changed = evidence.plans[position].comparisons.iter();
-            evidence.on_previous.len() > known
+            evidence.on_previous.violations.len() > known
                 || one.violation.is_none()
                 || changed.any(|other| other.has_symptom_of(one))
         });
@@ -107,12 +132,7 @@ impl BuildEvidence {
             .previous
             .iter()
             .filter(|one| one.origin != SampleOrigin::Inherited);
-        for (found, violation) in own.flat_map(BuildSample::violations) {
-            if !self.on_previous.iter().any(|one| one.covers(violation)) {
-                self.on_previous.push(violation.clone());
-                self.violated.insert(found.invariant.clone());
-            }
-        }
+        own.for_each(|sample| self.on_previous.add(sample));
     }
 
     fn decide(&mut self, is_outdated: impl Fn(&Self, &SymptomComparison) -> bool) {
@@ -130,7 +150,7 @@ impl BuildEvidence {
                 } = &mut self.plans[at];
                 let one = &mut comparisons[symptom];
                 if let Some(violation) = &one.violation {
-                    one.is_old = self.on_previous.iter().any(|old| old.covers(violation));
+                    one.is_old = self.on_previous.covers(violation);
                 }
                 (one.result, one.next) = SymptomCase {
                     one,
@@ -164,7 +184,7 @@ impl BuildEvidence {
         pooled.may_be_old = one
             .invariant
             .as_ref()
-            .is_none_or(|id| self.violated.contains(id));
+            .is_none_or(|id| self.on_previous.invariants.contains(id));
         pooled
     }
 }

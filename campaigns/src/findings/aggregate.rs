@@ -1,20 +1,20 @@
 //! Derives the findings from the totals in the ledger.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use keyquake_findings::{Circumstances, Signature};
+use keyquake_findings::Circumstances;
 use keyquake_trials::{TrialOrigin, TrialRecord};
 
 use super::acceptance::Acceptance;
+use super::blocking::Blocked;
 use super::class::{OccurrenceClass, Sighting};
 use super::common::common_features;
 use super::exposure::Prerequisites;
+use super::kinds::kinds;
 use super::known::{KnownFinding, KnownFindings};
 use super::totals::{TrialRow, TrialTotals};
 use super::tracked::{TrackedFinding, distinguish_titles};
 use super::usage::KeptFiles;
-use super::vote::{CauseCounts, ProbableCause};
 
 /// A finding with the entry that accepts it, if any. A finding that is accepted only in part appears more than once.
 pub type AssessedFinding<'a> = (TrackedFinding, Option<&'a KnownFinding>);
@@ -41,7 +41,7 @@ impl TrialTotals {
         for (id, row) in self
             .rows
             .iter()
-            .filter(|(_, row)| row.counts && includes(row))
+            .filter(|(_, row)| (row.counts || row.reproduces.is_some()) && includes(row))
         {
             let mut add = |entry, one| {
                 if self.is_certain(row, one) {
@@ -78,14 +78,20 @@ impl TrialTotals {
 
     /// Aggregates the occurrences of one signature, of which each trial has at most one.
     pub(super) fn tracked(&self, shown: &[Shown<'_>]) -> Option<TrackedFinding> {
-        let (shortest, row, sighting) = shown.iter().min_by_key(|(_, row, _)| {
+        let id = self.classes.signature(shown.first()?.2).id();
+        let evidence = (shown.iter())
+            .filter(|(_, row, _)| row.reproduces.as_ref().is_none_or(|own| *own == id));
+        let (shortest, row, sighting) = evidence.min_by_key(|(_, row, _)| {
             (
                 row.usage.is_none(),
                 row.usage
                     .is_none_or(|usage| usage.kept == KeptFiles::Report),
+                row.reproduces.is_none(),
                 row.plan,
             )
         })?;
+        let counted = shown.iter().filter(|(_, row, _)| row.reproduces.is_none());
+        let shown = &Vec::from_iter(counted.copied());
         let (example, system) = (&self.classes.of(sighting).example, &self.key(row).system);
         let (mut counts, mut behind, mut cohorts) = (
             BTreeMap::new(),
@@ -134,7 +140,8 @@ impl TrialTotals {
             .clone()
             .filter(|row| self.key(row).origin == TrialOrigin::Campaign);
         Some(TrackedFinding {
-            id: example.signature.id(),
+            blocks: Blocked::by(&id, store),
+            id,
             signature: example.signature.clone(),
             title: example.title.clone(),
             severity: examples().map(|one| one.severity).min()?,
@@ -151,7 +158,7 @@ impl TrialTotals {
             common: common_features(&features, shown.len(), store),
             features,
             needs,
-            cause: elect(&example.signature, &classes, &store.causes),
+            kinds: kinds(&classes),
             occurrence: example.clone(),
             is_substitute: self.classes.of(sighting).trial != **shortest,
             trials: shown.iter().map(|(id, ..)| (*id).clone()).collect(),
@@ -160,6 +167,10 @@ impl TrialTotals {
             first: starts.clone().map(|row| row.started).min()?,
             first_in_campaign: in_campaigns.map(|row| row.started).min(),
             last: starts.map(|row| row.started).max()?,
+            build_names: (builds.iter().flat_map(|(_, builds)| *builds))
+                .filter_map(|build| self.build_names.get_key_value(build.split_once(' ')?.1))
+                .map(|(digest, name)| (digest.clone(), name.clone()))
+                .collect(),
             builds: builds
                 .into_iter()
                 .flat_map(|(_, builds)| builds.clone())
@@ -179,23 +190,6 @@ fn prerequisites(classes: &[(&OccurrenceClass, usize)]) -> Prerequisites {
             .flatten()
             .cloned(),
     }
-}
-
-/// Returns the cause that at least half of the occurrences vote for. On a tie, a finding stays on its own.
-fn elect(
-    signature: &Signature,
-    classes: &[(&OccurrenceClass, usize)],
-    counts: &CauseCounts,
-) -> Option<ProbableCause> {
-    let mut votes: BTreeMap<&ProbableCause, usize> = BTreeMap::new();
-    for (class, count) in classes {
-        *votes.entry(class.vote.cause(counts)).or_default() += count;
-    }
-    let all: usize = votes.values().sum();
-    let (cause, count) = votes
-        .into_iter()
-        .min_by_key(|(cause, count)| (Reverse(*count), !cause.is_finding(signature)))?;
-    (2 * count >= all).then(|| cause.clone())
 }
 
 impl KnownFindings {
@@ -299,6 +293,35 @@ pub mod tests {
         assert_eq!(found[0].trials, ["2"]);
         let found = findings([on("1", 4, "fast"), on("2", 1, "fast")].iter());
         assert_eq!(found[0].trials, ["1", "2"]);
+    }
+
+    #[test]
+    fn run_of_a_reproducer_is_the_evidence_but_in_no_count() {
+        let mut small = trial("2", &["lost", "other"]);
+        (small.note.counts, small.note.reproduces) = (false, Some(signature("lost").id()));
+        let found = findings([trial("1", &["lost"]), small].iter());
+        assert_eq!(
+            (found.len(), found[0].count, &*found[0].shortest),
+            (1, 1, "2")
+        );
+    }
+
+    #[test]
+    fn a_finding_that_ends_trials_follows_only_data_loss_and_exposure() {
+        use keyquake_findings::Severity::{Availability, Consistency, DataLoss};
+        let mut all = trial("1", &["stale", "exit", "lost"]);
+        for (one, severity) in all
+            .occurrences
+            .iter_mut()
+            .zip([Consistency, Availability, DataLoss])
+        {
+            one.severity = severity;
+        }
+        all.disruptions = [(signature("exit").id(), 0)].into();
+        let order = findings([all].iter())
+            .into_iter()
+            .map(|one| one.occurrence.anomaly);
+        assert_eq!(Vec::from_iter(order), ["lost", "exit", "stale"]);
     }
 
     #[test]

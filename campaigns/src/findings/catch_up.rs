@@ -31,7 +31,7 @@ pub const WORK_DIR: &str = ".campaign";
 pub const SUMMARIES: &str = "campaigns";
 const LEDGER: &str = "ledger.json";
 /// Increase this when the totals change their layout or meaning. The ledger is then rebuilt.
-const FORMAT: u32 = 1;
+const FORMAT: u32 = 2;
 
 #[derive(Default, Serialize, Deserialize)]
 struct StoredLedger {

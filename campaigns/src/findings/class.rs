@@ -8,7 +8,6 @@ use keyquake_trials::{Features, TrialRecord};
 use serde::{Deserialize, Serialize};
 
 use super::damage::Damage;
-use super::vote::CauseVote;
 
 /// Together, these anomalies show an outage that continued after all faults had healed and the load had stopped.
 const LASTING_OUTAGE: [Anomaly; 2] = [Anomaly::Unavailable, Anomaly::MemberUnserved];
@@ -20,7 +19,6 @@ pub struct OccurrenceClass {
     pub example: FindingOccurrence,
     pub trial: String,
     pub plan: PlanSize,
-    pub vote: CauseVote,
     pub needs_isolation: bool,
     /// The label of the workload, if all violations concern the same one.
     pub workload: Option<String>,
@@ -62,10 +60,7 @@ impl Sighting {
 impl OccurrenceClasses {
     /// Adds an occurrence of `trial` and its consequences to their classes.
     pub fn add(&mut self, one: &FindingOccurrence, trial: &TrialRecord) -> Sighting {
-        let (vote, needs_isolation) = (
-            CauseVote::of(one, &trial.occurrences),
-            needs_isolation(one, trial),
-        );
+        let needs_isolation = needs_isolation(one, trial);
         let workloads = one.violations.iter().map(|one| one.workload.as_ref());
         let workload = workloads
             .reduce(|one, other| one.filter(|_| one == other))
@@ -73,8 +68,8 @@ impl OccurrenceClasses {
         let indexes = self.by_signature.entry(one.signature.clone()).or_default();
         let is_own = |index: &usize| {
             let (class, example) = (&self.all[*index], &self.all[*index].example);
-            (&class.vote, class.needs_isolation, class.workload.as_ref())
-                == (&vote, needs_isolation, workload)
+            (class.needs_isolation, class.workload.as_ref()) == (needs_isolation, workload)
+                && first_kind(example) == first_kind(one)
                 && (&example.anomaly, &example.invariant, example.severity)
                     == (&one.anomaly, &one.invariant, one.severity)
                 && (&example.earlier, example.circumstances())
@@ -87,7 +82,6 @@ impl OccurrenceClasses {
                 example: one.clone(),
                 trial: trial.id.clone(),
                 plan,
-                vote,
                 needs_isolation,
                 workload: workload.cloned(),
                 features: trial.features.clone(),
@@ -115,15 +109,23 @@ impl OccurrenceClasses {
     }
 }
 
+/// Returns the kind of the violation that the explanation of an occurrence describes.
+pub(super) fn first_kind(occurrence: &FindingOccurrence) -> Option<&str> {
+    Some(&occurrence.violations.first()?.kind)
+}
+
+/// Returns the occurrence of a finding in a trial, unless the nodes' lack of CPU time may explain it.
+pub fn reproduction<'a>(trial: &'a TrialRecord, id: &str) -> Option<&'a FindingOccurrence> {
+    (trial.find(id)).filter(|one| !(trial.was_starved && needs_isolation(one, trial)))
+}
+
 /// Returns whether host load can explain an occurrence. It cannot explain an outage that never ended, which a rare race
 /// would not repeat in isolation.
 pub fn needs_isolation(occurrence: &FindingOccurrence, trial: &TrialRecord) -> bool {
     let shows = |anomaly: &Anomaly| {
-        let mut all = trial
-            .occurrences
-            .iter()
-            .flat_map(FindingOccurrence::with_consequences);
-        all.any(|one| one.anomaly == anomaly.as_str())
+        trial
+            .all_occurrences()
+            .any(|one| one.anomaly == anomaly.as_str())
     };
     let is_lasting =
         Anomaly::is_among(&occurrence.anomaly, &LASTING_OUTAGE) && LASTING_OUTAGE.iter().all(shows);

@@ -25,6 +25,13 @@ pub fn violation_of<'a>(
         .find(|one| one.anomaly == occurrence.anomaly && one.explanation.starts_with(start))
 }
 
+/// Whether the nodes' logs may be quoted. Pages that leave the host omit them.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum LogExcerpts {
+    Included,
+    Omitted,
+}
+
 /// What a run shows about one of its findings. The lists are empty if the run's data was deleted.
 #[derive(Default)]
 pub struct Evidence {
@@ -38,14 +45,15 @@ pub struct Evidence {
 }
 
 impl Evidence {
-    pub fn read(run: &RunDir, occurrence: &FindingOccurrence) -> Evidence {
+    pub fn read(run: &RunDir, occurrence: &FindingOccurrence, logs: LogExcerpts) -> Evidence {
         let check_result = read_verdict(run).ok();
         match check_result
             .as_ref()
             .and_then(|result| violation_of(result, occurrence))
         {
             Some(violation) => {
-                let (operations, background) = read_history(run, violation).unwrap_or_default();
+                let (operations, background) =
+                    read_history(run, violation, logs).unwrap_or_default();
                 Evidence {
                     observed: violation.explanation.clone(),
                     node: violation.location.node.clone(),
@@ -73,7 +81,11 @@ fn disk_location(violation: &Violation) -> Option<String> {
 }
 
 /// Returns the lines that describe the operations and the background of a violation.
-fn read_history(run: &RunDir, violation: &Violation) -> Option<(Vec<String>, Vec<String>)> {
+fn read_history(
+    run: &RunDir,
+    violation: &Violation,
+    logs: LogExcerpts,
+) -> Option<(Vec<String>, Vec<String>)> {
     let plan = Plan::parse(&run.read_plan().ok()?).ok()?;
     let mut timeline = Vec::new();
     let events = Reader::open(&run.history())
@@ -107,7 +119,8 @@ fn read_history(run: &RunDir, violation: &Violation) -> Option<(Vec<String>, Vec
     let recorded = RecordedRun::with_events(&run.history(), timeline, collected.end_ns);
     let background = recorded.ok().and_then(|recorded| {
         let context = with_store(FindingContext::of(&recorded, [violation])?, &plan);
-        Some(Background::read(&recorded, &context, &run.logs()).describe(violation))
+        let logs = (logs == LogExcerpts::Included).then(|| run.logs());
+        Some(Background::read(&recorded, &context, logs.as_deref()).describe(violation))
     });
     Some((operations.collect(), background.unwrap_or_default()))
 }

@@ -21,7 +21,7 @@ use super::waiver::Waiver;
 const FORMAT: u32 = 1;
 
 /// The contents of the known-findings file.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct KnownFindings {
     pub format: u32,
@@ -29,6 +29,16 @@ pub struct KnownFindings {
     pub findings: Vec<KnownFinding>,
     #[serde(default, rename = "waiver")]
     pub waivers: Vec<Waiver>,
+    #[serde(default, rename = "duplicate")]
+    pub duplicates: Vec<Duplicate>,
+}
+
+/// The user's statement that two findings have one cause. It affects lists, and no verdict.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Duplicate {
+    pub id: String,
+    pub of: String,
 }
 
 /// The known-findings file. It is reread on every access, because users edit it while a campaign runs.
@@ -187,6 +197,9 @@ impl KnownFindings {
                 warn_if_malformed(id, path.display());
             }
         }
+        for id in known.duplicates.iter().flat_map(|one| [&one.id, &one.of]) {
+            warn_if_malformed(id, path.display());
+        }
         for waiver in &known.waivers {
             warn_if_malformed(&waiver.id, path.display());
             ensure!(
@@ -229,26 +242,38 @@ impl KnownFindings {
         Some(format!("accepted only {circumstances}; now seen {now}"))
     }
 
-    /// Appends an entry to the file. Returns false without writing if an existing entry already covers it.
-    pub fn accept(path: &Path, finding: KnownFinding) -> anyhow::Result<bool> {
-        #[derive(Serialize)]
-        struct Added {
-            finding: [KnownFinding; 1],
+    /// Appends an entry to the file. Returns false without writing if an existing entry already covers it, and is not
+    /// `outdated`.
+    pub fn accept(
+        path: &Path,
+        finding: KnownFinding,
+        is_outdated: impl Fn(&KnownFinding) -> bool,
+    ) -> anyhow::Result<bool> {
+        let mut known = Self::read(path)?.findings.into_iter();
+        let is_new = !known.any(|known| known.includes(&finding) && !is_outdated(&known));
+        if is_new {
+            append(path, "finding", &finding)?;
         }
-        let known = Self::read(path)?;
-        if known.findings.iter().any(|known| known.includes(&finding)) {
-            return Ok(false);
-        }
-        let mut text = if path.exists() {
-            "\n".to_owned()
-        } else {
-            format!("format = {FORMAT}\n\n")
-        };
-        text += &toml::to_string(&Added { finding: [finding] })?;
-        text_file::append(path, &text)
-            .with_context(|| format!("failed to write {}", path.display()))?;
-        Ok(true)
+        Ok(is_new)
     }
+
+    /// Appends an entry to the file, unless it is there already.
+    pub fn mark_duplicate(path: &Path, duplicate: &Duplicate) -> anyhow::Result<()> {
+        if Self::read(path)?.duplicates.contains(duplicate) {
+            return Ok(());
+        }
+        append(path, "duplicate", duplicate)
+    }
+}
+
+fn append(path: &Path, table: &str, entry: &impl Serialize) -> anyhow::Result<()> {
+    let start = if path.exists() {
+        String::new()
+    } else {
+        format!("format = {FORMAT}\n")
+    };
+    let text = format!("{start}\n[[{table}]]\n{}", toml::to_string(entry)?);
+    text_file::append(path, &text).with_context(|| format!("failed to write {}", path.display()))
 }
 
 #[cfg(test)]

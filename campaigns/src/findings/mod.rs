@@ -5,10 +5,12 @@
 //!
 //! [`aggregate`] derives the [`tracked`] findings from the totals, [`find`] looks one up by ID, and [`known`] lists those
 //! that a team has accepted. [`masking`] identifies the plan feature to omit when an accepted finding masks other bugs.
-//! [`listed`] prepares findings for display, with their [`groups`] and their [`origin`].
+//! [`listed`] prepares findings for display, with their [`groups`] and their [`origin`]. An [`investigation`] has a
+//! finding's reproducers, and says whether it is fixed.
 
 mod acceptance;
 pub mod aggregate;
+pub mod blocking;
 pub mod catch_up;
 pub mod class;
 mod common;
@@ -18,6 +20,8 @@ pub mod exposure;
 pub(crate) mod fields;
 pub mod find;
 pub mod groups;
+pub mod investigation;
+pub mod kinds;
 pub mod known;
 pub mod listed;
 pub mod masking;
@@ -27,5 +31,4 @@ pub mod store;
 pub mod totals;
 pub mod tracked;
 pub mod usage;
-pub mod vote;
 pub mod waiver;

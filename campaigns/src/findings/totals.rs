@@ -12,7 +12,6 @@ use serde::{Deserialize, Serialize};
 use super::class::{OccurrenceClasses, PlanSize, Sighting, needs_isolation};
 use super::exposure::{Exposure, Prerequisites, increment};
 use super::usage::RunUsage;
-use super::vote::CauseCounts;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct TrialTotals {
@@ -25,6 +24,8 @@ pub struct TrialTotals {
     confirmed: BTreeMap<Signature, BTreeSet<Option<String>>>,
     /// The IDs of the trials that were repeated in isolation.
     pub repeated: BTreeSet<String>,
+    /// See [`TrialRecord::build_names`].
+    pub build_names: BTreeMap<String, String>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -35,6 +36,9 @@ pub struct TrialRow {
     pub verdict: Option<Verdict>,
     /// Whether host load is ruled out as the only explanation of the result.
     pub counts: bool,
+    /// See [`keyquake_trials::TrialNote::reproduces`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reproduces: Option<String>,
     pub parallel: u32,
     pub plan: PlanSize,
     pub sightings: Vec<Sighting>,
@@ -73,9 +77,17 @@ pub struct StoreTotals {
     /// The number of trials that count toward rates, in total and by plan feature.
     pub rated: usize,
     pub features: BTreeMap<String, usize>,
-    pub causes: CauseCounts,
+    /// What each finding has disrupted, by ID.
+    pub disrupted: BTreeMap<String, DisruptedTrials>,
     pub coverage: Coverage,
     pub situations: SituationTotals,
+}
+
+/// The trials that one finding has disrupted, and the gate plans among them.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct DisruptedTrials {
+    pub trials: usize,
+    pub gate_plans: BTreeSet<String>,
 }
 
 /// Some trials, such as those of one campaign.
@@ -103,7 +115,13 @@ impl TrialTotals {
             store.coverage.add(trial);
             store.situations.add(trial);
         }
-        store.causes.add(trial);
+        for id in (trial.disruptions.keys()).filter(|_| trial.note.counts && !is_counted) {
+            let disrupted = store.disrupted.entry(id.clone()).or_default();
+            let is_of_gate = trial.note.origin == TrialOrigin::Gate;
+            disrupted.trials += 1;
+            (disrupted.gate_plans).extend(trial.note.plan.clone().filter(|_| is_of_gate));
+        }
+        self.build_names.extend(trial.build_names.clone());
         if trial.is_rated() {
             store.rated += 1;
             trial
@@ -127,6 +145,7 @@ impl TrialTotals {
             cohort: self.add_to_cohort(trial),
             verdict: trial.verdict,
             counts: trial.note.counts,
+            reproduces: trial.note.reproduces.clone(),
             parallel: trial.note.parallel,
             plan: PlanSize::of(trial),
             sightings: trial
@@ -258,10 +277,7 @@ impl<'a> TrialSet<'a> {
 }
 
 pub fn fingerprint(trial: &TrialRecord) -> u64 {
-    let all = trial
-        .occurrences
-        .iter()
-        .flat_map(FindingOccurrence::with_consequences);
+    let all = trial.all_occurrences();
     let found = Vec::from_iter(all.map(|one| {
         (
             &one.signature,

@@ -9,9 +9,10 @@ use keyquake_findings::{Circumstances, FindingOccurrence, Severity, Signature};
 use keyquake_trials::{Features, TrialRecord};
 use serde::Serialize;
 
+use super::blocking::Blocked;
 use super::damage::Damage;
 use super::exposure::Prerequisites;
-use super::vote::ProbableCause;
+use super::kinds::OccurrenceKind;
 
 /// A bug, aggregated over the trials that show it.
 #[derive(Clone, Debug, Serialize)]
@@ -43,9 +44,9 @@ pub struct TrackedFinding {
     pub common: Vec<&'static str>,
     #[serde(skip)]
     pub needs: Prerequisites,
-    /// The cause that at least half of the occurrences vote for.
-    #[serde(skip)]
-    pub cause: Option<ProbableCause>,
+    /// The ways in which the finding has occurred, most frequent first.
+    pub kinds: Vec<OccurrenceKind>,
+    pub blocks: Blocked,
     /// The finding as it occurred in the trial with the shortest plan.
     #[serde(rename = "sighting")]
     pub occurrence: FindingOccurrence,
@@ -65,14 +66,37 @@ pub struct TrackedFinding {
     pub last: Timestamp,
     /// The releases and builds that show the finding.
     pub builds: BTreeSet<String>,
+    /// See [`TrialRecord::build_names`].
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub build_names: BTreeMap<String, String>,
     /// The ID of the trial with the shortest plan, among those of which the most files are left.
     pub shortest: String,
 }
 
 impl TrackedFinding {
-    /// Returns the key by which lists are sorted: severity, then frequency.
-    pub fn rank(&self) -> (Severity, Reverse<usize>, String) {
-        (self.severity, Reverse(self.count), self.id.clone())
+    /// Returns the key by which lists are sorted. Data loss and exposure come first, and then the findings that keep
+    /// other bugs from being found.
+    pub fn rank(&self) -> (u8, Severity, Reverse<(usize, usize)>, String) {
+        let blocked = self.blocks.total();
+        let tier = if self.severity.is_critical() {
+            0
+        } else {
+            1 + u8::from(blocked == 0)
+        };
+        (
+            tier,
+            self.severity,
+            Reverse((blocked, self.count)),
+            self.id.clone(),
+        )
+    }
+
+    /// Returns each build that shows the finding, as release, digest and name.
+    pub fn named_builds(&self) -> impl Iterator<Item = String> {
+        self.builds.iter().map(|build| {
+            let name = (build.split_once(' ')).and_then(|(_, digest)| self.build_names.get(digest));
+            name.map_or_else(|| build.clone(), |name| format!("{build} ({name})"))
+        })
     }
 
     /// Describes the circumstances common to all occurrences of the finding, if there are any.

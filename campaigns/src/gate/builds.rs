@@ -11,7 +11,7 @@ use keyquake_results::digest_file;
 use keyquake_runner::{HostSupport, RunError, is_script};
 use keyquake_trials::binaries::digests;
 
-use super::identity::BuildIdentity;
+use super::identity::{BuildIdentity, version};
 use super::suite::PREVIOUS_BUILD;
 use crate::compare::samples::BuildSide;
 
@@ -190,14 +190,15 @@ impl GateBuilds {
 pub fn describe(programs: &Programs) -> Option<String> {
     let parts = Vec::from_iter(programs.all().map(|(release, source)| {
         let release = release.map_or(String::new(), |release| format!("{release}="));
+        let version = version(source).map_or(String::new(), |version| format!("{version}, "));
         match source {
-            ImageSource::Named(name) => format!("{release}{name} (image)"),
+            ImageSource::Named(name) => format!("{release}{name} ({version}image)"),
             ImageSource::Program(path) if is_script(path) => {
                 format!("{release}{} (script)", path.display())
             }
             ImageSource::Program(path) => {
                 let digest = digest_file(path).unwrap_or_default();
-                format!("{release}{} ({digest:.19})", path.display())
+                format!("{release}{} ({version}{digest:.19})", path.display())
             }
         }
     }));

@@ -14,6 +14,7 @@ use keyquake_trials::clock;
 use super::assess::{assess, reported_trials};
 use super::compared::{ComparedFinding, compared};
 use super::findings::GateFindings;
+use super::fixes::{self, FixedFinding};
 use super::log::{GateTrial, RANDOM};
 use super::report::{
     GateLine, GateReport, PlanLine, PlanResult, Problem, ProblemKind, TestedBuilds,
@@ -22,6 +23,8 @@ use super::session::{GateOutline, GateWork};
 use super::speed::Speed;
 use crate::compare::samples::PlanRole;
 use crate::compare::symptom::ComparisonResult;
+use crate::findings::class::reproduction;
+use crate::findings::damage::Damage;
 use crate::findings::known::KnownFindings;
 
 /// What the decision needs to know in addition to the results.
@@ -68,6 +71,14 @@ pub fn decide(work: &GateWork, mut scope: GateScope, known: &KnownFindings) -> G
     } else {
         findings.problems.clone()
     };
+    for returned in outline
+        .fixed
+        .iter()
+        .filter_map(|one| returned(one, outline, done, known))
+    {
+        problems.retain(|other| other.name != returned.name);
+        problems.insert(0, returned);
+    }
     // The comparisons cover every finding, including those that `findings` omits because host load may explain them.
     let uncompared = (done.iter().copied())
         .filter(|one| !evidence.has_previous() || one.trial.occurrences.is_empty());
@@ -151,6 +162,55 @@ pub fn decide(work: &GateWork, mut scope: GateScope, known: &KnownFindings) -> G
     }
 }
 
+/// Returns the problem if a fixed finding is back, and the user has neither waived it nor accepted it since.
+fn returned(
+    fixed: &FixedFinding,
+    outline: &GateOutline,
+    done: &[&GateTrial],
+    known: &KnownFindings,
+) -> Option<Problem> {
+    let trials = done
+        .iter()
+        .filter(|one| one.name == fixed.plan)
+        .map(|one| &one.trial);
+    let mut newer = known.clone();
+    newer
+        .findings
+        .retain(|entry| !fixed.acceptances.contains(&entry.reason()));
+    let shown = Vec::from_iter(
+        trials
+            .clone()
+            .filter_map(|trial| Some((trial, reproduction(trial, &fixed.id)?))),
+    );
+    let (trial, found) = shown.iter().find(|(trial, found)| {
+        !newer.accepts(found, &trial.occurrences, clock::local().date())
+            && !outline
+                .waivers(known)
+                .iter()
+                .any(|waiver| waiver.covers(found))
+    })?;
+    let parts = [
+        format!("{} ({})", found.title, found.severity),
+        format!(
+            "It was fixed in {}, but its reproducer shows it in {} of {} trials",
+            fixed.build,
+            shown.len(),
+            trials.count()
+        ),
+        format!("Observed: {}", found.explanation),
+    ];
+    Some(Problem {
+        waiver: Some(outline.blank_waiver(&fixed.id, Some(Damage::of(found)))),
+        ..Problem::compared(
+            ProblemKind::Regression,
+            &fixed.id,
+            "Regression",
+            parts,
+            &trial.id,
+        )
+    })
+}
+
 /// Returns the problem for a compared finding, or `None` if the finding does not block the release.
 fn compared_problem(
     finding: &ComparedFinding,
@@ -200,7 +260,7 @@ fn performance(work: &GateWork, done: &[&GateTrial]) -> Vec<Problem> {
     let dropped = baseline
         .plans
         .keys()
-        .filter(|name| !outline.names(name))
+        .filter(|name| !outline.names(name) && !name.starts_with(fixes::PREFIX))
         .map(|name| {
             let text =
                 "the plan is in the baseline of the last release, but missing from the gate file";

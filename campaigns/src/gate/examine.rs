@@ -11,7 +11,7 @@ use keyquake_trials::{StartupExit, TrialNote, TrialRecord};
 use super::builds::is_previous;
 
 /// Also returns why the cluster did not start, if the store is the cause.
-pub(super) fn examine(
+pub(crate) fn examine(
     plan: &Plan,
     mut finished: FinishedTrial,
     mut note: TrialNote,
@@ -42,7 +42,7 @@ pub(super) fn examine(
 }
 
 /// Describes a trial's result after its name, as in "is valid".
-pub(super) fn outcome(trial: &TrialRecord) -> String {
+pub(crate) fn outcome(trial: &TrialRecord) -> String {
     let ids = Vec::from_iter(trial.occurrences.iter().map(|one| one.signature.id()));
     let verdict = trial
         .verdict

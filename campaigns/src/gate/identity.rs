@@ -13,7 +13,7 @@ use keyquake_docker::{Engine, ImageContent, ImageSource};
 use keyquake_findings::stable_hash;
 use keyquake_plan::Programs;
 use keyquake_results::digest_file;
-use keyquake_runner::is_script;
+use keyquake_runner::{go_version, is_script};
 use keyquake_trials::binaries::digests;
 
 /// The C and C++ runtime belongs to the host. Including it would give a build another identity on every CI runner.
@@ -82,6 +82,26 @@ pub fn short_name(parts: &[String]) -> String {
         [only] if only.starts_with("=sha256:") => format!("{:.19}", &only[1..]),
         _ => format!("build:{:016x}", stable_hash(joined(parts).as_bytes())),
     }
+}
+
+/// Returns the commit or version of a binary or image, if it states one.
+pub fn version(source: &ImageSource) -> Option<String> {
+    match source {
+        ImageSource::Named(name) => Some(image(name)?.version()?.to_owned()),
+        ImageSource::Program(path) => go_version(path),
+    }
+}
+
+/// Returns every name by which a pinned plan may refer to these binaries and images.
+pub fn names(programs: &Programs) -> Vec<String> {
+    let names = programs.all().flat_map(|(_, source)| {
+        let digest = match source {
+            ImageSource::Named(name) => image(name).map(|image| image.digest()),
+            ImageSource::Program(path) => digest_file(path).ok(),
+        };
+        [digest, version(source)]
+    });
+    names.flatten().collect()
 }
 
 /// Returns `None` if the engine does not respond or does not have the image.

@@ -21,7 +21,7 @@ use super::ci_output::junit;
 use super::report::{GateReport, Problem, ProblemKind};
 use crate::campaign::section::{LinkedText, Section, page_with};
 use crate::compare::symptom::ComparisonResult;
-use crate::findings::evidence::Evidence;
+use crate::findings::evidence::{Evidence, LogExcerpts};
 
 /// The directory of the latest report, within the results directory.
 const REPORT_DIR: &str = "gate";
@@ -317,7 +317,7 @@ pub fn add_run_details(results: &Path, report: &mut GateReport) {
             && let Ok(Some(trial)) = read_trial(&run)
             && let Some(occurrence) = trial.find(&problem.name)
         {
-            let evidence = Evidence::read(&run, occurrence);
+            let evidence = Evidence::read(&run, occurrence, LogExcerpts::Included);
             problem.observations = [evidence.counterexample, evidence.background].concat();
         }
     }

@@ -16,6 +16,7 @@ use keyquake_trials::{Coverage, Shard};
 
 use super::blind_spot::BlindSpot;
 use super::builds::GateBuilds;
+use super::fixes::{self, FixedFinding};
 use super::kms;
 use super::log::{RANDOM, form_digest};
 use super::session::ChosenPlan;
@@ -30,7 +31,7 @@ use crate::compare::samples::BuildSide;
 /// How many times a required random trial that does not complete may be replaced by another one.
 const SPARES: usize = 3;
 /// A plan with more workloads than this can keep two CPUs busy.
-const LIGHT_WORKLOADS_MAX: usize = 10;
+pub(crate) const LIGHT_WORKLOADS_MAX: usize = 10;
 /// The prefix of the plans that `startup-guards = true` selects.
 const GUARDS: &str = "startup-guards";
 
@@ -134,14 +135,15 @@ pub struct GatePlans {
     pub listed: Vec<String>,
     /// See [`Suite::inapplicable`].
     pub inapplicable: Vec<OmittedPlan>,
+    pub fixed: Vec<FixedFinding>,
 }
 
 impl GatePlans {
     /// Returns the plans of a gate file in `dir`. The same seed yields the same plans, regardless of the number of
-    /// `spares` per random plan.
+    /// `spares` per random plan. The reproducers of fixed findings are read from `results` by default.
     pub fn of(
         file: &CampaignFile,
-        dir: &Path,
+        (dir, results): (&Path, Option<&Path>),
         builds: &GateBuilds,
         host: &HostSupport,
         seed: u64,
@@ -155,6 +157,14 @@ impl GatePlans {
             all.push(GatePlan::fixed(name.display().to_string(), plan, None));
         }
         let listed = Vec::from_iter(all.iter().map(|one| one.name.clone()));
+        let mut fixed = Vec::new();
+        for (finding, plan) in fixes::read(file, results, &builds.candidate)? {
+            // The findings of a group share a reproducer.
+            if all.iter().all(|one| one.name != finding.plan) {
+                all.push(GatePlan::fixed(finding.plan.clone(), plan, None));
+            }
+            fixed.push(finding);
+        }
         let Suite {
             plans,
             omitted,
@@ -179,6 +189,7 @@ impl GatePlans {
             omitted,
             listed,
             inapplicable,
+            fixed,
         };
         plans.warn_of_unknown(&file.gate.inconclusive);
         Ok(plans)

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::baseline::Baseline;
 use super::blind_spot::BlindSpot;
+use super::fixes::FixedFinding;
 use super::identity::short_name;
 use super::log::{GateTrial, RANDOM, TrialSource};
 use super::recorded::RecordExcerpt;
@@ -183,6 +184,8 @@ pub struct GateOutline {
     /// The blind spots that the store or the runtime causes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub blind_spots: Vec<BlindSpot>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub fixed: Vec<FixedFinding>,
 }
 
 impl GateOutline {
@@ -204,6 +207,13 @@ impl GateOutline {
                 .inconclusive
                 .iter()
                 .any(|name| name.as_os_str() == plan) =>
+            {
+                PlanRole::Tolerated
+            }
+            _ if self
+                .fixed
+                .iter()
+                .any(|one| one.plan == plan && !one.is_conclusive) =>
             {
                 PlanRole::Tolerated
             }

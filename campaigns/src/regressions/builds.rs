@@ -23,8 +23,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::campaign::build_change::BuildChange;
 use crate::campaign::file::CampaignFile;
+use crate::findings::investigation::NamedBuild;
 use crate::findings::retention::BUILDS;
-use crate::gate::identity::{BuildIdentity, image};
+use crate::gate::identity::{BuildIdentity, image, short_name, version};
 
 const LAST: &str = "last";
 const NEXT: &str = "next";
@@ -87,20 +88,11 @@ impl KeptBuilds {
         }
         let name = format!("{:016x}", stable_hash(system.to_string().as_bytes()));
         let identity = identify(system, &programs)?;
-        let bugs = file
-            .combine
-            .bug
-            .iter()
-            .flat_map(|entry| entry.split(','))
-            .map(str::trim);
         let mut builds = KeptBuilds {
             dir: std::path::absolute(results.join(BUILDS).join(name))?,
             current: BuildManifest {
                 identity: identity.parts.iter().cloned().collect(),
-                bugs: bugs
-                    .filter(|bug| *bug != "none")
-                    .map(str::to_owned)
-                    .collect(),
+                bugs: file.combine.seeded_bugs().map(str::to_owned).collect(),
                 sources: Vec::new(),
                 tested_until: clock::timestamp(),
             },
@@ -196,6 +188,36 @@ impl KeptBuilds {
         }
         self.location = Some(NEXT);
         Ok(())
+    }
+
+    /// Returns the current build, under its `given` name, or else the versions or digests of its binaries and images.
+    pub fn named(&self, given: Option<&str>) -> NamedBuild {
+        let parts = Vec::from_iter(
+            self.identity
+                .parts
+                .iter()
+                .chain(&self.current.bugs)
+                .cloned(),
+        );
+        let versions: Option<Vec<_>> = self
+            .programs
+            .all()
+            .map(|(_, source)| version(source))
+            .collect();
+        let version = versions
+            .map(|all| all.join(", "))
+            .filter(|text| !text.is_empty());
+        let key = short_name(&parts);
+        NamedBuild {
+            name: (given.map(str::to_owned).or(version)).unwrap_or_else(|| key.clone()),
+            key,
+        }
+    }
+
+    /// Returns the digests of the current build's binaries and images.
+    pub fn digests(&self) -> impl Iterator<Item = &str> {
+        let parts = self.identity.parts.iter().take(self.programs.all().count());
+        parts.filter_map(|part| Some(part.split_once('=')?.1))
     }
 
     /// Returns whether the build has been modified or removed since the campaign started, and updates `change`.

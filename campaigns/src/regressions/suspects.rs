@@ -106,6 +106,23 @@ impl Suspects {
             })
     }
 
+    /// Returns whether more trials could decide the comparison.
+    fn is_open(&self, suspect: &Suspect) -> bool {
+        let samples = &self.evidence.plans()[suspect.plan].samples;
+        self.deciding(suspect).is_some_and(|one| {
+            origin(one) == FindingOrigin::Undecided
+                && obstacle(one, &self.plans[suspect.plan]).is_none()
+        }) && samples.previous.len() < TRIALS_MAX
+            && samples.candidate.len() <= TRIALS_MAX
+    }
+
+    /// Returns whether the comparison of a finding that `is_wanted` accepts needs more trials.
+    pub fn has_open(&self, is_wanted: impl Fn(&str) -> bool) -> bool {
+        self.all
+            .iter()
+            .any(|one| self.is_open(one) && is_wanted(&one.id))
+    }
+
     /// Starts a trial for the most severe undecided finding whose ID and plan `is_wanted` accepts.
     pub fn next(
         &mut self,
@@ -116,11 +133,10 @@ impl Suspects {
             let samples = &self.evidence.plans()[suspect.plan].samples;
             let [current, previous] = replayed.running;
             // One trial of the previous build settles most old bugs, so concurrency grows with the results.
-            let is_due = origin(one) == FindingOrigin::Undecided
+            let is_due = self.is_open(suspect)
                 && current + previous <= samples.previous.len()
                 && samples.previous.len() + previous < TRIALS_MAX
                 && samples.candidate.len() + current <= TRIALS_MAX
-                && obstacle(one, replayed).is_none()
                 && is_wanted(&suspect.id, &replayed.plan);
             is_due.then_some((suspect, one))
         });

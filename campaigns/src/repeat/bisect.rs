@@ -92,6 +92,7 @@ mod tests {
             Tally {
                 shown,
                 trials,
+                unchecked: 0,
                 valid: 0,
             }
         };

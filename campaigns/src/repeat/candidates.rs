@@ -15,6 +15,7 @@ use super::cuts::{
     without_gaps,
 };
 use super::observed::ObservedRun;
+use crate::findings::investigation::SHORT;
 
 /// A fault is involved if it was active this long before the violation.
 const RECENT_NS: u64 = 2_000_000_000;
@@ -37,6 +38,10 @@ pub fn candidates(plan: &Plan, observed: &ObservedRun) -> Vec<Vec<Plan>> {
     } else {
         Vec::new()
     };
+    // A short prefix is cheap, and omits nothing that the finding may need.
+    if let Some(first) = tiers.first_mut() {
+        first.push(truncated.clone().filter(|plan| plan.time <= SHORT));
+    }
     tiers.push(vec![truncated.or_else(|| without_end(plan))]);
     let mut seen = vec![plan.clone()];
     let mut is_new = |plan: &Plan| {
@@ -329,7 +334,10 @@ pub(super) mod tests {
             progress: None,
             involvement,
         };
-        candidates(&plan, &observed).remove(0)
+        let mut tier = candidates(&plan, &observed).remove(0);
+        let prefix = tier.pop_if(|plan| plan.workloads.len() == 2);
+        assert_eq!(prefix.is_some(), second == Some(11));
+        tier
     }
 
     fn entries(plan: &Plan) -> Vec<String> {

@@ -2,7 +2,8 @@
 //!
 //! [`trials`] runs plans and counts the trials that show the finding, and [`shrink`] and [`bisect`] are built on it.
 //! [`result`] has the result of a replay. A replay can be split across hosts, each of which runs one [`shard`] and
-//! uploads its results.
+//! uploads its results. A campaign shrinks plans between its other trials, with a [`search`] that ends in the finding's
+//! [`needs`].
 
 pub mod binaries;
 pub mod bisect;
@@ -13,12 +14,15 @@ pub mod exact;
 pub mod frequencies;
 pub mod hints;
 pub mod kept_plan;
+mod logged;
 pub mod merge;
+pub mod needs;
 mod nodes;
 pub mod observed;
 pub mod rate;
 pub mod result;
 pub mod revisions;
+pub mod search;
 pub mod session;
 pub mod shard;
 pub mod shrink;

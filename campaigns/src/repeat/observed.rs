@@ -8,6 +8,7 @@ use keyquake_nemesis::StoreProgress;
 use keyquake_plan::Plan;
 use keyquake_record::{RecordedRun, Timeline};
 use keyquake_results::{RunDir, RunProgress};
+use serde::{Deserialize, Serialize};
 
 /// Each part is empty if the run predates it, or if its data was deleted.
 #[derive(Clone, Debug, Default)]
@@ -15,6 +16,15 @@ pub struct ObservedRun {
     pub timeline: Timeline,
     pub progress: Option<RunProgress>,
     pub involvement: Involvement,
+}
+
+/// What shrinking needs to know about a trial that showed the finding.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Reproduction {
+    /// The times in the plan at which the violation occurred, and at which the workloads ended.
+    pub seen_at: Option<Duration>,
+    pub ended_at: Option<Duration>,
+    pub progress: Option<RunProgress>,
 }
 
 impl ObservedRun {
@@ -36,9 +46,12 @@ impl ObservedRun {
         self.planned_time(plan, *self.involvement.period_ns.as_ref()?.end())
     }
 
-    /// Returns the time in the plan at which the workloads ended.
-    pub fn ended_at(&self, plan: &Plan) -> Option<Duration> {
-        self.planned_time(plan, self.timeline.final_ns?)
+    pub fn into_reproduction(self, plan: &Plan) -> Reproduction {
+        Reproduction {
+            seen_at: self.seen_at(plan),
+            ended_at: (self.timeline.final_ns).and_then(|ns| self.planned_time(plan, ns)),
+            progress: self.progress,
+        }
     }
 
     /// Converts a time in the history to one in the plan, which excludes the delays of earlier entries.
@@ -61,7 +74,7 @@ impl ObservedRun {
 }
 
 /// Returns the progress of the run with the median number of writes.
-pub fn typical_progress(runs: &[ObservedRun]) -> Option<&RunProgress> {
+pub fn typical_progress(runs: &[Reproduction]) -> Option<&RunProgress> {
     let mut recorded = Vec::from_iter(runs.iter().filter_map(|run| run.progress.as_ref()));
     recorded.sort_by_key(|progress| progress.writes);
     recorded.get(recorded.len() / 2).copied()

@@ -61,6 +61,9 @@ pub struct Tally {
     /// The number of trials without any finding.
     pub valid: u32,
     pub trials: u32,
+    /// The number of trials that could not have shown the finding, because they did not check its invariant.
+    #[serde(default)]
+    pub unchecked: u32,
 }
 
 impl AddAssign for Tally {
@@ -68,6 +71,7 @@ impl AddAssign for Tally {
         self.shown += more.shown;
         self.valid += more.valid;
         self.trials += more.trials;
+        self.unchecked += more.unchecked;
     }
 }
 
@@ -78,9 +82,19 @@ impl Tally {
         rate.clamp(RATES.0, RATES.1)
     }
 
+    /// Omits the trials that could not have shown the finding.
+    #[must_use]
+    pub fn checked(self) -> Tally {
+        Tally {
+            trials: self.trials - self.unchecked,
+            unchecked: 0,
+            ..self
+        }
+    }
+
     /// Returns the frequency, or `None` if there were no trials.
     pub fn frequency(self) -> Option<Frequency> {
-        Frequency::new(self.shown, self.trials)
+        Frequency::new(self.shown, self.checked().trials)
     }
 
     /// Returns the 95 % Wilson score interval for the true rate. It is valid only if the number of trials was fixed
@@ -174,7 +188,7 @@ mod tests {
         let tally = |shown, trials| Tally {
             shown,
             trials,
-            valid: 0,
+            ..Tally::default()
         };
         let (low, high) = tally(9, 10).interval();
         assert!((low - 0.596).abs() < 0.001 && (high - 0.982).abs() < 0.001);
@@ -191,7 +205,7 @@ mod tests {
             let before = Tally {
                 shown: percent,
                 trials: 100,
-                valid: 0,
+                ..Tally::default()
             };
             let test = UsefulRate::beside(before);
             for (rate, expected) in [(test.useful, true), (test.useless, false)] {

@@ -22,7 +22,11 @@ pub struct ReplayResult {
     expected: Expected,
     /// How often the plan reproduced the finding in the past.
     known: Option<Frequency>,
+    /// The trials that could have shown the finding, and the number of the others.
     tally: Tally,
+    unchecked: u32,
+    /// Why the last of those others could not.
+    pub unchecked_reason: Option<String>,
     hints: Vec<String>,
     /// Whether the replay stopped at the first trial with the finding.
     pub until_found: bool,
@@ -63,7 +67,9 @@ impl ReplayResult {
             release: plan.cluster.release.clone(),
             expected,
             known: plan.must.as_ref().and_then(|must| must.frequency),
-            tally,
+            tally: tally.checked(),
+            unchecked: tally.unchecked,
+            unchecked_reason: None,
             hints,
             until_found: false,
             difference: None,
@@ -84,6 +90,16 @@ impl ReplayResult {
             return Ok((serde_json::to_string_pretty(&self.json(verdict))?, verdict));
         }
         let mut lines = vec![self.rate()];
+        if self.unchecked > 0 {
+            let trials = keyquake_results::counted(self.unchecked, "more trial");
+            let reason = self
+                .unchecked_reason
+                .as_deref()
+                .unwrap_or("its invariant was not checked");
+            lines.push(format!(
+                "{trials} could not have shown the finding: {reason}"
+            ));
+        }
         lines.extend(
             self.difference
                 .iter()
@@ -135,7 +151,7 @@ impl ReplayResult {
             "finding": self.id, "shown": self.tally.shown, "valid": self.tally.valid, "trials": self.tally.trials,
             "low": low, "high": high, "as_expected": verdict.map(|verdict| verdict == Verdict::Valid),
             "verdict": verdict.map(Verdict::as_str), "run": self.run, "hints": self.hints, "lacks": self.missing,
-            "difference": self.difference,
+            "difference": self.difference, "unchecked": self.unchecked,
         })
     }
 }
@@ -147,7 +163,7 @@ fn held(expected: Expected, tally: Tally, known: Option<Frequency>) -> (String, 
     let (must, does, is_satisfied) = match expected {
         Expected::Anything => return (String::new(), None),
         _ if tally.trials == 0 => {
-            let text = "no trial finished".to_owned();
+            let text = "no trial was conclusive".to_owned();
             return (text, Some(Verdict::Inconclusive));
         }
         Expected::Shows => (
@@ -196,6 +212,7 @@ mod tests {
         let tally = |shown, trials| Tally {
             shown,
             valid: trials - shown,
+            unchecked: 0,
             trials,
         };
         let rare = Frequency::new(2, 10);

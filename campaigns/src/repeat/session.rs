@@ -1,6 +1,6 @@
 //! The state of a replay, shrink or bisect: the finding, its trials and their binaries.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use keyquake_trials::clock;
 use keyquake_trials::progress::warn;
 use keyquake_trials::setup::TrialSetup;
 use keyquake_trials::width::Width;
-use keyquake_trials::work_dir::{WorkDir, keep};
+use keyquake_trials::work_dir::{DirInUse, WorkDir, keep, ledger_below};
 
 use super::frequencies::{self, WORK_DIR};
 use super::rate::Tally;
@@ -40,14 +40,13 @@ impl Session {
         trials: u32,
         time: Duration,
     ) -> anyhow::Result<Session> {
-        let dir_spec = (WORK_DIR, "replay, shrink or bisect");
         // An emulated VM has its own network and disks, and containers get them from the engine.
         let network = if exact || !subject.plan.cluster.runtime.is_process() {
             NetworkMode::Loopback
         } else {
             subject.plan.cluster.network
         };
-        let mut setup = TrialSetup::open(&results, dir_spec, network, Programs::default())?;
+        let mut setup = free_setup(&results, network)?;
         let mounts_disks = subject.plan.mounts_disks() && !exact;
         setup.prepare(
             mounts_disks,
@@ -64,8 +63,9 @@ impl Session {
         }
         let trials = Trials {
             wanted: subject.id.clone(),
-            parallel: Width::fixed(parallel.or(alone)).now as u32,
-            avoids_overload: parallel.or(alone).is_none() && subject.plan.writes.is_some(),
+            invariant: None,
+            unchecked_reason: None,
+            width: Width::given_or_light(parallel.or(alone)),
             options: setup.options,
             progress: Arc::new(setup.progress),
             until_found: false,
@@ -93,7 +93,12 @@ impl Session {
         let Some(frequency) = tally.frequency() else {
             return;
         };
-        let added = frequencies::add(&self.work_dir.ledger(), &self.subject.id, plan, frequency);
+        let added = frequencies::add(
+            &ledger_below(&self.results, WORK_DIR),
+            &self.subject.id,
+            plan,
+            frequency,
+        );
         if let Err(error) = added {
             warn(with_causes(&error));
         }
@@ -110,5 +115,17 @@ impl Session {
         let kept = last.map(|run| keep(&run, &self.results)).transpose()?;
         self.work_dir.end();
         Ok(kept.map(|run| run.path().to_owned()))
+    }
+}
+
+/// Locks the first work directory that no other replay, shrink or bisect is using.
+pub fn free_setup(results: &Path, network: NetworkMode) -> anyhow::Result<TrialSetup> {
+    let (mut name, mut number) = (WORK_DIR.to_owned(), 1);
+    loop {
+        match TrialSetup::open(results, (&name, "replay"), network, Programs::default()) {
+            Err(error) if error.is::<DirInUse>() => number += 1,
+            opened => return opened,
+        }
+        name = format!("{WORK_DIR}-{number}");
     }
 }

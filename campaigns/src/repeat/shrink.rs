@@ -1,6 +1,6 @@
 //! Finds the smallest plan that still reproduces a finding.
 //!
-//! The search starts with the [`candidates`] that the finding's evidence suggests, and then applies cuts. A cut is one
+//! The search starts with the [candidates](super::candidates) that the finding's evidence suggests, and then applies cuts. A cut is one
 //! simplification of the plan. First, each cut is tried in a single trial, and these trials run concurrently. The cuts
 //! that preserve the finding are then applied together, and a sequential test checks that the result still reproduces
 //! it. If it does not, the cuts are split in half, and each half is tried recursively. The cuts that make trials cheaper
@@ -11,24 +11,40 @@ use std::time::Duration;
 
 use keyquake_plan::Plan;
 
-use super::candidates::candidates;
 use super::cuts::{Cut, compacted, cuts, faster, quarters, single_workloads, until, without};
-use super::observed::ObservedRun;
+use super::observed::Reproduction;
 use super::rate::{ERROR, StillShown, Tally, UsefulRate};
 use super::trials::PlanRunner;
 
 /// The number of trials in which a candidate must show the finding at least once.
 const ATTEMPTS: u32 = 2;
-/// The number of trials that estimate the rate of a candidate.
-const SAMPLE: u32 = 6;
 /// A candidate with this rate makes the larger ones unnecessary.
 const RELIABLE: f64 = 0.8;
 /// The number of seeds to try for a smaller plan.
 const SEEDS: u32 = 4;
-/// The number of trials or seeds after which the original plan is considered not to reproduce the finding.
-const FIRST_MAX: u32 = 20;
 /// A plan lasts this many times as long as its slowest reproduction.
 const TIME_MARGIN: f64 = 1.5;
+
+/// How many trials a search spends on its first plan.
+#[derive(Clone, Copy)]
+pub struct ShrinkEffort {
+    /// The number of trials that estimate the rate of a candidate.
+    sample: u32,
+    /// The number of trials or seeds after which the original plan is considered not to reproduce the finding.
+    first_max: u32,
+}
+
+impl ShrinkEffort {
+    pub const THOROUGH: ShrinkEffort = ShrinkEffort {
+        sample: 6,
+        first_max: 20,
+    };
+    /// For a campaign, which has many findings, and can start again from another occurrence.
+    pub const BRIEF: ShrinkEffort = ShrinkEffort {
+        sample: 3,
+        first_max: 3,
+    };
+}
 
 /// A search for the smallest plan.
 pub struct Shrinking<'a> {
@@ -39,7 +55,8 @@ pub struct Shrinking<'a> {
     /// reproduced the finding more often by chance is more likely to be chosen.
     pub tally: Tally,
     /// The trials in which `plan` reproduced the finding.
-    pub runs: Vec<ObservedRun>,
+    pub runs: Vec<Reproduction>,
+    pub effort: ShrinkEffort,
     /// Whether the trials are exact runs, which can be reproduced from a seed.
     pub is_exact: bool,
     /// Called with each smaller plan.
@@ -47,22 +64,26 @@ pub struct Shrinking<'a> {
 }
 
 impl Shrinking<'_> {
-    /// Simplifies the plan until no simplification is left or the budget is exhausted. Returns false if no trial
-    /// reproduced the finding.
-    pub fn shrink(&mut self, original: &ObservedRun) -> anyhow::Result<bool> {
-        self.choose_start(original)?;
-        let mut first = self.tally;
-        if first.shown == 0 {
+    /// Starts from the best of the `candidates`, and refines it. Returns false if no trial reproduced the finding.
+    pub fn shrink(&mut self, candidates: Vec<Vec<Plan>>) -> anyhow::Result<bool> {
+        self.choose_start(candidates)?;
+        if self.tally.shown == 0 {
             return Ok(false);
         }
+        self.refine().map(|()| true)
+    }
+
+    /// Simplifies a plan that has shown the finding, until no simplification is left or the budget is exhausted.
+    pub fn refine(&mut self) -> anyhow::Result<()> {
+        let (mut first, sample) = (self.tally, self.effort.sample);
         // The sample of a plan with several workloads ended at its first reproduction, and overestimates the rate.
         let cautious = Tally {
             trials: first.trials + 1,
             ..first
         };
         self.cut(single_workloads(&self.plan), self.test(cautious))?;
-        if first.trials < SAMPLE && !self.is_exact {
-            first += self.trials.run_times(&self.plan, SAMPLE)?;
+        if first.trials < sample && !self.is_exact {
+            first += self.trials.run_times(&self.plan, sample)?;
         }
         let test = self.test(first);
         while self.cut(quarters(&self.plan), test)? {
@@ -82,7 +103,7 @@ impl Shrinking<'_> {
                 in_vain += 1
             }
         }
-        Ok(true)
+        Ok(())
     }
 
     fn test(&self, before: Tally) -> StillShown {
@@ -95,8 +116,8 @@ impl Shrinking<'_> {
 
     /// Adopts the candidate that reproduces the finding most often. The original plan, whose trials are the slowest,
     /// runs only if no candidate does.
-    fn choose_start(&mut self, original: &ObservedRun) -> anyhow::Result<()> {
-        for tier in candidates(&self.plan, original) {
+    pub fn choose_start(&mut self, candidates: Vec<Vec<Plan>>) -> anyhow::Result<()> {
+        for tier in candidates {
             let attempts = if self.is_exact { SEEDS } else { ATTEMPTS };
             let mut shown = Vec::from_iter(self.sample(&tier, attempts)?.into_iter().zip(tier));
             shown.retain(|(tally, _)| tally.shown > 0);
@@ -121,7 +142,7 @@ impl Shrinking<'_> {
         }
         if self.tally.shown == 0 {
             let plan = self.plan.clone();
-            self.tally = self.sample(from_ref(&plan), FIRST_MAX)?[0];
+            self.tally = self.sample(from_ref(&plan), self.effort.first_max)?[0];
         }
         Ok(())
     }
@@ -141,7 +162,7 @@ impl Shrinking<'_> {
             if plan.workloads.len() == 1 {
                 *tally += self
                     .trials
-                    .run_times(plan, SAMPLE.saturating_sub(tally.trials))?;
+                    .run_times(plan, self.effort.sample.saturating_sub(tally.trials))?;
             }
             if tally.shown == tally.trials {
                 break;
@@ -152,7 +173,7 @@ impl Shrinking<'_> {
 
     /// Reduces the duration of the plan.
     fn shorten(&mut self, test: StillShown) -> anyhow::Result<()> {
-        if let Some(slowest) = self.latest(|run| run.seen_at(&self.plan)) {
+        if let Some(slowest) = self.latest(|run| run.seen_at) {
             let shorter = until(&self.plan, slowest.mul_f64(TIME_MARGIN));
             self.try_plan(
                 shorter.filter(|plan| plan.time.mul_f64(TIME_MARGIN) <= self.plan.time),
@@ -244,7 +265,7 @@ impl Shrinking<'_> {
     fn adopt(&mut self, plan: Plan, tally: Tally) {
         self.runs = self.trials.reproductions(&plan);
         let end = self
-            .latest(|run| run.ended_at(&plan))
+            .latest(|run| run.ended_at)
             .filter(|_| tally.shown > ATTEMPTS);
         let margin = if plan.faults.is_empty() {
             TIME_MARGIN
@@ -259,7 +280,7 @@ impl Shrinking<'_> {
     }
 
     /// Returns the latest time among the reproductions, if each has one.
-    fn latest(&self, time: impl Fn(&ObservedRun) -> Option<Duration>) -> Option<Duration> {
+    fn latest(&self, time: impl Fn(&Reproduction) -> Option<Duration>) -> Option<Duration> {
         let times: Option<Vec<Duration>> = self.runs.iter().map(time).collect();
         times?.into_iter().max()
     }
@@ -267,6 +288,8 @@ impl Shrinking<'_> {
 
 #[cfg(test)]
 mod tests {
+    use super::super::candidates::candidates;
+    use super::super::observed::ObservedRun;
     use super::super::trials::NeedsMore;
     use keyquake_nemesis::SeededRng;
 
@@ -294,8 +317,8 @@ mod tests {
                 while needs_more(tally, 0) {
                     tally += Tally {
                         shown: u32::from(trial(plan)),
-                        valid: 0,
                         trials: 1,
+                        ..Tally::default()
                     };
                 }
                 tally
@@ -307,7 +330,7 @@ mod tests {
             self.done > 2_000
         }
 
-        fn reproductions(&self, _: &Plan) -> Vec<ObservedRun> {
+        fn reproductions(&self, _: &Plan) -> Vec<Reproduction> {
             Vec::new()
         }
     }
@@ -326,12 +349,15 @@ mod tests {
             plan: Plan::parse(text).unwrap(),
             tally: Tally::default(),
             runs: Vec::new(),
+            effort: ShrinkEffort::THOROUGH,
             is_exact,
             trials: &mut store,
             on_shrunk: &|_| {},
         };
         (
-            shrinking.shrink(&ObservedRun::default()).unwrap(),
+            shrinking
+                .shrink(candidates(&shrinking.plan, &ObservedRun::default()))
+                .unwrap(),
             store.done,
         )
     }
@@ -340,7 +366,10 @@ mod tests {
     fn exact_shrink_skips_the_rate_measurement() {
         let [exact, timed] = [true, false].map(|is_exact| shrink_small_plan(100, 1, is_exact));
         assert!(exact.0 && timed.0);
-        assert!(exact.1 + SAMPLE - 1 <= timed.1, "{exact:?} {timed:?}");
+        assert!(
+            exact.1 + ShrinkEffort::THOROUGH.sample - 1 <= timed.1,
+            "{exact:?} {timed:?}"
+        );
     }
 
     #[test]
@@ -348,7 +377,10 @@ mod tests {
         let shrunk = (0..100).filter(|seed| shrink_small_plan(20, *seed, false).0);
         assert!(shrunk.count() >= 95);
         let (reproduced, trials) = shrink_small_plan(0, 1, false);
-        assert!(!reproduced && trials <= ATTEMPTS + FIRST_MAX, "{trials}");
+        assert!(
+            !reproduced && trials <= ATTEMPTS + ShrinkEffort::THOROUGH.first_max,
+            "{trials}"
+        );
     }
 
     #[test]
@@ -380,11 +412,15 @@ mod tests {
                 plan: Plan::parse(&text).unwrap(),
                 tally: Tally::default(),
                 runs: Vec::new(),
+                effort: ShrinkEffort::THOROUGH,
                 is_exact: false,
                 trials: &mut store,
                 on_shrunk: &|_| {},
             };
-            if shrinking.shrink(&ObservedRun::default()).unwrap() {
+            if shrinking
+                .shrink(candidates(&shrinking.plan, &ObservedRun::default()))
+                .unwrap()
+            {
                 let left: Vec<_> = shrinking
                     .plan
                     .faults

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context, anyhow};
 use keyquake_findings::is_timing_related;
+use keyquake_invariants::Invariant;
 use keyquake_plan::{Must, Plan, Programs};
 use keyquake_results::{ExactRun, RunDir, RunInfo, Runs};
 use keyquake_trials::read::read_trial;
@@ -144,6 +145,11 @@ impl Subject {
             None => &self.name,
             Some(_) => &self.id,
         })
+    }
+
+    /// Returns the ID of the violated invariant, unless a plan's `[must]` table does not name it.
+    pub fn invariant(&self) -> Option<&'static str> {
+        Some(Invariant::parse(self.what.split(' ').next()?)?.as_str())
     }
 
     /// Returns the invariant and the anomaly.

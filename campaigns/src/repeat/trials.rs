@@ -18,7 +18,7 @@ use keyquake_trials::width::Width;
 use keyquake_trials::work_dir::remove;
 use keyquake_trials::{TrialRecord, clock};
 
-use super::observed::ObservedRun;
+use super::observed::{ObservedRun, Reproduction};
 use super::rate::Tally;
 use super::shard::ReplayWork;
 use crate::share::uploads::Uploads;
@@ -47,17 +47,20 @@ pub trait PlanRunner {
     fn is_exhausted(&self) -> bool;
 
     /// Returns the runs of a plan that showed the finding.
-    fn reproductions(&self, plan: &Plan) -> Vec<ObservedRun>;
+    fn reproductions(&self, plan: &Plan) -> Vec<Reproduction>;
 }
 
 /// The trials of one command.
 pub struct Trials {
     /// The ID of the finding.
     pub wanted: String,
-    pub parallel: u32,
-    /// Whether a plan with a heavy load counts as several trials, and starved trials lower `parallel`. Trials that
-    /// wait for the store's progress gain nothing from overloading the host.
-    pub avoids_overload: bool,
+    /// The ID of its invariant, if a trial that leaves it unchecked is no miss.
+    pub invariant: Option<String>,
+    /// Why the last such trial did not check it.
+    pub unchecked_reason: Option<String>,
+    /// The number of concurrent trials. Unless it is fixed, a plan with a heavy load counts as several trials, because
+    /// trials that wait for the store's progress gain nothing from overloading the host.
+    pub width: Width,
     pub options: RunOptions,
     pub progress: Arc<TrialProgress>,
     /// Whether the first trial that shows the finding stops all others.
@@ -77,7 +80,7 @@ pub struct Trials {
     /// The last run that showed the finding.
     pub shown: Option<PathBuf>,
     /// The trials that showed the finding.
-    pub reproductions: Vec<(Plan, ObservedRun)>,
+    pub reproductions: Vec<(Plan, Reproduction)>,
     /// The first trial that did not.
     pub first_miss: Option<ObservedRun>,
     /// Uploads results to the shared results location, if the replay is sharded.
@@ -94,21 +97,21 @@ impl Trials {
     fn weight(&self, plan: &Plan) -> u32 {
         let rate: f64 = plan.workloads.iter().map(|one| one.rate).sum();
         let weight = (rate * f64::from(plan.cluster.nodes) / LOAD_PER_TRIAL).ceil() as u32;
-        if self.avoids_overload {
-            weight.clamp(1, self.parallel)
-        } else {
+        if self.width.is_fixed() {
             1
+        } else {
+            weight.max(1)
         }
     }
 
     /// Returns how many trials of this plan run concurrently.
     pub fn concurrency(&self, plan: &Plan) -> u32 {
-        self.parallel.div_ceil(self.weight(plan))
+        (self.width.now as u32).div_ceil(self.weight(plan))
     }
 }
 
 impl PlanRunner for Trials {
-    fn reproductions(&self, plan: &Plan) -> Vec<ObservedRun> {
+    fn reproductions(&self, plan: &Plan) -> Vec<Reproduction> {
         let of_plan = self.reproductions.iter().filter(|(other, _)| other == plan);
         of_plan.map(|(_, run)| run.clone()).collect()
     }
@@ -122,16 +125,18 @@ impl PlanRunner for Trials {
         if self.cancels_late_trials {
             options.stop = options.stop.with_deadline(self.until);
         }
-        let width = Width::fixed(Some(self.parallel));
+        let mut width = self.width.clone();
         let mut round = Round {
             plans,
             tallies: vec![(Tally::default(), 0); plans.len()],
             needs_more,
             failures: 0,
-            trials: self,
+            trials: &mut *self,
         };
-        run_all(&mut round, width, &options, &progress)?;
-        Ok(round.tallies.into_iter().map(|(tally, _)| tally).collect())
+        run_all(&mut round, &mut width, &options, &progress)?;
+        let tallies = round.tallies;
+        self.width = width;
+        Ok(tallies.into_iter().map(|(tally, _)| tally).collect())
     }
 }
 
@@ -144,19 +149,13 @@ struct Round<'a> {
     trials: &'a mut Trials,
 }
 
-struct TrialStart {
-    /// The index of the plan.
-    plan: usize,
-    /// The concurrency limit when the trial started.
-    parallel: u32,
-}
-
 impl TrialQueue for Round<'_> {
-    type About = TrialStart;
+    /// The index of the plan.
+    type About = usize;
     /// `None` if the trial was stopped.
     type Result = Result<Option<(TrialRecord, RunDir)>, String>;
 
-    fn next(&mut self) -> anyhow::Result<NextTrial<TrialStart>> {
+    fn next(&mut self) -> anyhow::Result<NextTrial<usize>> {
         if self.trials.is_exhausted() {
             return Ok(NextTrial::Nothing);
         }
@@ -173,20 +172,17 @@ impl TrialQueue for Round<'_> {
         let load: u32 = running
             .map(|(plan, (_, in_progress))| in_progress * self.trials.weight(plan))
             .sum();
-        if load >= self.trials.parallel {
+        // Light plans are limited by the engine, whose width may have grown.
+        if load as usize >= self.trials.width.now && self.trials.weight(&self.plans[at]) > 1 {
             return Ok(NextTrial::Nothing);
         }
         self.tallies[at].1 += 1;
         self.trials.left -= 1;
         let plan = self.plans[at].clone();
-        let about = TrialStart {
-            plan: at,
-            parallel: self.trials.parallel,
-        };
-        Ok(NextTrial::Concurrent(Trial { plan, about }))
+        Ok(NextTrial::Concurrent(Trial { plan, about: at }))
     }
 
-    fn examine(_: &Trial<TrialStart>, finished: FinishedTrial) -> Self::Result {
+    fn examine(_: &Trial<usize>, finished: FinishedTrial) -> Self::Result {
         let Some(run) = finished.finished() else {
             return Ok(None);
         };
@@ -195,7 +191,7 @@ impl TrialQueue for Round<'_> {
         Ok(Some((record, run.folder)))
     }
 
-    fn name(trial: &Trial<TrialStart>) -> String {
+    fn name(trial: &Trial<usize>) -> String {
         title(&features(&trial.plan))
     }
 
@@ -206,8 +202,8 @@ impl TrialQueue for Round<'_> {
         format!("{done} done, {found} reproduced the finding, at most {left} remaining")
     }
 
-    fn done(&mut self, trial: Trial<TrialStart>, result: Self::Result) -> anyhow::Result<()> {
-        let (tally, in_progress) = &mut self.tallies[trial.about.plan];
+    fn done(&mut self, trial: Trial<usize>, result: Self::Result) -> anyhow::Result<()> {
+        let (tally, in_progress) = &mut self.tallies[trial.about];
         *in_progress -= 1;
         let (record, run) = match result {
             Ok(None) => return Ok(()),
@@ -237,22 +233,24 @@ impl TrialQueue for Round<'_> {
             // it.
             return remove(&run_dir);
         }
-        if record.was_starved && self.trials.avoids_overload {
-            // Trials that were starved together lower the limit only once.
-            self.trials.parallel = self
-                .trials
-                .parallel
-                .min((trial.about.parallel * 2).div_ceil(3));
-        }
         let shows = record.find(&self.trials.wanted).is_some();
         let observe = || ObservedRun::read(&run, &trial.plan, &self.trials.wanted);
         if shows {
-            let observed = observe()?;
-            self.trials.reproductions.push((trial.plan, observed));
+            let reproduction = observe()?.into_reproduction(&trial.plan);
+            self.trials.reproductions.push((trial.plan, reproduction));
         } else if self.trials.first_miss.is_none() {
             self.trials.first_miss = Some(observe()?);
         }
+        let unchecked = (self.trials.invariant.as_ref().filter(|_| !shows)).and_then(|id| {
+            let is_idle = record
+                .exercised
+                .as_ref()
+                .is_some_and(|all| !all.contains(id));
+            (record.unchecked.get(id)).or(record.inconclusive_reason.as_ref().filter(|_| is_idle))
+        });
+        self.trials.unchecked_reason = unchecked.cloned().or(self.trials.unchecked_reason.take());
         let one = Tally {
+            unchecked: u32::from(unchecked.is_some()),
             shown: u32::from(shows),
             valid: u32::from(record.verdict == Some(Verdict::Valid)),
             trials: 1,
@@ -269,8 +267,8 @@ impl TrialQueue for Round<'_> {
         self.trials.found += u32::from(shows);
         let what = if shows {
             "reproduced"
-        } else if record.verdict == Some(Verdict::Inconclusive) {
-            "was inconclusive, and did not reproduce"
+        } else if unchecked.is_some() {
+            "could not have shown"
         } else {
             "did not reproduce"
         };

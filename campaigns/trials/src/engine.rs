@@ -1,5 +1,6 @@
 //! Runs trials concurrently until the queue is empty or the stop token fires.
 
+use std::borrow::BorrowMut;
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
@@ -35,6 +36,16 @@ pub enum NextTrial<T> {
     Alone(Trial<T>),
     /// No trial is available, although the results of running trials may add more.
     Nothing,
+}
+
+impl<T> NextTrial<T> {
+    pub fn new(trial: Trial<T>, needs_isolation: bool) -> NextTrial<T> {
+        if needs_isolation {
+            NextTrial::Alone(trial)
+        } else {
+            NextTrial::Concurrent(trial)
+        }
+    }
 }
 
 /// A finished trial.
@@ -100,10 +111,11 @@ pub trait TrialQueue {
 /// therefore start in its place, unless `width` is fixed.
 pub fn run_all<Q: TrialQueue>(
     queue: &mut Q,
-    mut width: Width,
+    mut width: impl BorrowMut<Width>,
     options: &RunOptions,
     progress: &TrialProgress,
 ) -> anyhow::Result<()> {
+    let width = width.borrow_mut();
     let running = &AtomicUsize::new(0);
     let starts = &AtomicUsize::new(0);
     let pinned = Arc::<PinnedBinaries>::default();

@@ -9,7 +9,7 @@ use std::time::Duration;
 const NO_LIMIT: u64 = 1 << 60;
 
 /// The directories of this process's cgroups, innermost first.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct OwnCgroups {
     /// The cgroup directories from which the CPU quota is read.
     quotas: Vec<PathBuf>,

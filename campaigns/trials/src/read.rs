@@ -73,6 +73,12 @@ fn compute(run_dir: &RunDir) -> anyhow::Result<Option<TrialRecord>> {
     let images = run
         .given_images()
         .map(|one| format!("{} {}", one.release, one.identity()));
+    let versions = (run.binaries.iter().map(|one| (&*one.digest, &one.version)))
+        .chain(run.given_images().map(|one| (one.identity(), &one.version)));
+    let build_names = BTreeMap::from_iter(versions.filter_map(|(digest, version)| {
+        let name = note.build_name.as_ref().or(version.as_ref())?;
+        Some((digest.to_owned(), name.clone()))
+    }));
     let recorded = check_result
         .as_ref()
         .and_then(|_| RecordedRun::read_timeline(&run_dir.history()).ok());
@@ -110,6 +116,7 @@ fn compute(run_dir: &RunDir) -> anyhow::Result<Option<TrialRecord>> {
         machine: run.host.kind(),
         system: run.system.clone(),
         builds: binaries.chain(images).collect(),
+        build_names,
         verdict: check_ref.map(|check_result| check_result.verdict),
         inconclusive_reason: check_ref.and_then(inconclusive_reason),
         is_incomplete: run.ended_early.is_some()

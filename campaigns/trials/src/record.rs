@@ -45,6 +45,12 @@ pub struct TrialNote {
     /// The ID of the situation that the trial aimed at first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub aim: Option<String>,
+    /// The ID of the finding whose reproducer the trial ran. Such a trial is evidence, but is in no count or rate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reproduces: Option<String>,
+    /// The name that the user gave the trial's only build.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub build_name: Option<String>,
     /// The reason for a missing verdict.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed: Option<String>,
@@ -92,6 +98,8 @@ impl Default for TrialNote {
             plan: None,
             kind: None,
             aim: None,
+            reproduces: None,
+            build_name: None,
             failed: None,
             startup_exit: None,
             part: None,
@@ -125,6 +133,9 @@ pub struct TrialRecord {
     pub system: String,
     /// The store's binaries and images, as release and digest.
     pub builds: Vec<String>,
+    /// The commit, version or given name of those that have one, by digest.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub build_names: BTreeMap<String, String>,
     /// The verdict. If there is none, the `note` field contains the reason.
     pub verdict: Option<Verdict>,
     /// The reason for an inconclusive verdict.
@@ -192,6 +203,16 @@ pub fn may_be_load_induced<'a>(
 impl TrialRecord {
     pub fn shows(&self, signature: &Signature) -> bool {
         has(&self.occurrences, signature)
+    }
+
+    /// Returns the findings and their consequences.
+    pub fn all_occurrences(&self) -> impl Iterator<Item = &FindingOccurrence> {
+        (self.occurrences.iter()).flat_map(FindingOccurrence::with_consequences)
+    }
+
+    /// Returns the digests of the builds.
+    pub fn digests(&self) -> impl Iterator<Item = &str> {
+        (self.builds.iter()).filter_map(|build| Some(build.split_once(' ')?.1))
     }
 
     /// Returns the finding with this ID. This also matches IDs from earlier versions, and consequences of other

@@ -25,6 +25,7 @@ const MEMORY_OF_TRIAL: u64 = 256 << 20;
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(20);
 
 /// The number of concurrent trials.
+#[derive(Clone)]
 pub struct Width {
     pub now: usize,
     /// The last measurement of the host's load, or `None` if the concurrency is fixed.
@@ -32,6 +33,7 @@ pub struct Width {
 }
 
 /// The previous sample of the host's load.
+#[derive(Clone)]
 struct Load {
     /// The range within which the width may change.
     limits: RangeInclusive<usize>,
@@ -55,9 +57,14 @@ impl Width {
         Width::per_cpu(1)
     }
 
-    /// Like [`Self::measured`], for a campaign, most of whose trials have a light load.
-    pub fn of_campaign() -> Width {
+    /// Like [`Self::measured`], for trials most of which have a light load.
+    pub fn of_light_trials() -> Width {
         Width::per_cpu(2)
+    }
+
+    /// Returns a fixed limit if one is `given`, and else [`Self::of_light_trials`].
+    pub fn given_or_light(given: Option<u32>) -> Width {
+        given.map_or_else(Width::of_light_trials, |_| Width::fixed(given))
     }
 
     fn per_cpu(trials: usize) -> Width {

@@ -1,6 +1,7 @@
 //! The work directory of running trials. It is inside the results directory, and only one command can lock it at a
 //! time.
 
+use std::fmt;
 use std::fs::{self, File};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -19,6 +20,16 @@ const LEDGER: &str = "ledger.redb";
 /// The subdirectory of a work directory that holds the running trials.
 const RUNNING: &str = "now";
 
+/// The error if another process has locked a work directory.
+#[derive(Debug)]
+pub struct DirInUse(String);
+
+impl fmt::Display for DirInUse {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&self.0)
+    }
+}
+
 /// A locked work directory.
 pub struct WorkDir {
     root: PathBuf,
@@ -35,10 +46,10 @@ impl WorkDir {
         let file = File::create(root.join("lock")).with_context(failed)?;
         let lock = Flock::lock(file, FlockArg::LockExclusiveNonblock);
         let lock = lock.map_err(|(_, error)| match error {
-            Errno::EWOULDBLOCK => anyhow!(
+            Errno::EWOULDBLOCK => anyhow!(DirInUse(format!(
                 "another {command} is running in {}; wait for it to finish, or use a different --results",
                 root.display()
-            ),
+            ))),
             error => anyhow!("failed to lock {}: {error}", root.display()),
         })?;
         let work_dir = WorkDir { root, _lock: lock };

@@ -6,7 +6,7 @@ use keyquake_invariants::{Anomaly, Invariant};
 use keyquake_judge::{Consequence, Judgement, RootCause, Violation};
 
 use crate::context::FindingContext;
-use crate::defects::{Cause, Defect, DefectGroup, causes, keyless, scopes, violations};
+use crate::defects::{Cause, Defect, DefectGroup, causes, keyless, violations};
 use crate::occurrence::FindingOccurrence;
 use crate::signature::Signature;
 use crate::text::shortened;
@@ -66,7 +66,6 @@ fn occurrence(
         severity: first.name.severity,
         expected: keyless::expectation(first).or_else(|| context.expectation(violation)),
         violations: violations::violations(group.all(), context),
-        scope: scopes::scope(group, context),
         invariant: first.invariant.to_owned(),
         anomaly: violation.anomaly.clone(),
         explanation: shortened(&violation.explanation, EXPLANATION),

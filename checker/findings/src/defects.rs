@@ -8,7 +8,6 @@ pub(crate) mod exits;
 mod follows;
 pub(crate) mod keyless;
 pub(crate) mod outages;
-pub(crate) mod scopes;
 pub(crate) mod steps;
 pub(crate) mod violations;
 

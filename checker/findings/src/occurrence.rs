@@ -5,7 +5,6 @@ use keyquake_judge::Severity;
 use serde::Serialize;
 
 use crate::earlier_ids::EarlierIds;
-use crate::scope::OccurrenceScope;
 use crate::signature::Signature;
 use crate::violation::{Circumstances, ViolationGroup};
 
@@ -37,7 +36,6 @@ pub struct FindingOccurrence {
     pub expected: Option<String>,
     /// The defect's violations, aggregated by kind and circumstances.
     pub violations: Vec<ViolationGroup>,
-    pub scope: OccurrenceScope,
     pub invariant: String,
     pub anomaly: String,
     pub explanation: String,

@@ -151,7 +151,7 @@ fn backgrounds(
         FindingContext::of(history, findings.iter().copied().flatten())?,
         plan,
     );
-    let background = Background::read(history, &context, &dir.logs());
+    let background = Background::read(history, &context, Some(&dir.logs()));
     Some(
         findings
             .into_iter()

@@ -11,7 +11,7 @@ use rayon::prelude::*;
 
 use super::comparison::{Fact, facts};
 use super::index::IndexedRun;
-use super::layout::{Medium, Page};
+use super::layout::{Medium, Page, with_navigation};
 use super::pages;
 use super::site::Site;
 
@@ -25,8 +25,10 @@ pub fn write(site: &Arc<Site>, dir: &Path) -> anyhow::Result<PathBuf> {
     };
     write(&["index.html"])?;
     for finding in &overview.findings {
-        let file = format!("{}.html", finding.id());
-        write(&["findings", &file])?;
+        let consequences = finding.listed.finding.symptoms.iter().map(|one| one.id());
+        for id in consequences.chain([finding.id().to_owned()]) {
+            write(&["findings", &format!("{id}.html")])?;
+        }
     }
     let runs = site.runs()?;
     let facts = runs.par_iter().map(|run| {
@@ -65,7 +67,11 @@ fn copy_files(site: &Site, run: &IndexedRun, dir: &Path) -> anyhow::Result<()> {
             continue;
         };
         let path = dir.join("runs").join(run.id()).join(name);
-        let copied = File::create(&path).and_then(|mut copy| io::copy(&mut file, &mut copy));
+        let copied = if name == pages::REPORT {
+            io::read_to_string(file).and_then(|text| fs::write(&path, with_navigation(&text)))
+        } else {
+            File::create(&path).and_then(|mut copy| io::copy(&mut file, &mut copy).map(drop))
+        };
         copied.with_context(|| format!("failed to write {}", path.display()))?;
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! The properties that runs can be filtered by: verdict, violated invariant, release, fault and workload.
+//! The properties that runs can be filtered by: verdict, finding, violated invariant, release, fault and workload.
 
 use std::collections::BTreeMap;
 
@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Facet {
     Verdict,
+    Finding,
     Invariant,
     Release,
     Fault,
@@ -13,8 +14,9 @@ pub enum Facet {
 }
 
 impl Facet {
-    pub const ALL: [Facet; 5] = [
+    pub const ALL: [Facet; 6] = [
         Facet::Verdict,
+        Facet::Finding,
         Facet::Invariant,
         Facet::Release,
         Facet::Fault,
@@ -25,6 +27,7 @@ impl Facet {
     pub fn name(self) -> &'static str {
         match self {
             Facet::Verdict => "verdict",
+            Facet::Finding => "finding",
             Facet::Invariant => "invariant",
             Facet::Release => "release",
             Facet::Fault => "fault",
@@ -43,6 +46,7 @@ impl Facet {
     pub fn label(self) -> &'static str {
         match self {
             Facet::Verdict => "Verdict",
+            Facet::Finding => "Finding",
             Facet::Invariant => "Violated invariant",
             Facet::Release => "Release",
             Facet::Fault => "Fault or operator step",

@@ -154,14 +154,32 @@ impl RunIndex {
             .and_then(|text| Ok(toml::from_str::<PlanFacets>(&text)?))
             .map_err(&mut note)
             .unwrap_or_default();
-        let facets = facets(info.as_ref(), judgement.as_ref(), &plan);
+        let mut facets = facets(info.as_ref(), judgement.as_ref(), &plan);
+        let note = TrialNote::read(dir.path());
+        let causes = judgement.iter().flat_map(|judgement| &judgement.causes);
+        let names = causes.flat_map(|cause| {
+            let consequences = cause
+                .consequences
+                .iter()
+                .filter_map(|one| one.name.as_ref());
+            cause.name.iter().chain(consequences)
+        });
+        facets.extend(names.clone().map(|name| (Facet::Finding, name.id.clone())));
+        let mut text = text(dir.id(), info.as_ref(), &facets);
+        for term in names
+            .map(|name| &name.title)
+            .chain(&note.kind)
+            .chain(&note.plan)
+        {
+            text += &format!(" {}", term.to_lowercase());
+        }
         IndexedRun {
-            text: text(dir.id(), info.as_ref(), &facets),
+            text,
             verdict: judgement.map(|judgement| judgement.verdict),
             info,
             has_data: dir.has_data(),
             facets,
-            failure: TrialNote::read(dir.path()).failed,
+            failure: note.failed,
             problem,
             dir,
         }

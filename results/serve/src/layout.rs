@@ -60,7 +60,6 @@ impl Page {
     }
 
     pub fn html(&self) -> String {
-        let up = up(self.depth);
         let page = html! {
             (DOCTYPE)
             html lang="en" {
@@ -73,10 +72,7 @@ impl Page {
                     style { (PreEscaped(ALL_STYLES.as_str())) }
                 }
                 body {
-                    nav.site aria-label="Pages" {
-                        a href={ (up) "index.html" } { "Latest campaign" }
-                        a href={ (up) "runs.html" } { "All runs" }
-                    }
+                    (navigation(self.depth))
                     @if self.is_old { p.soft role="status" { "Newer runs are still loading. Reload this page to see them." } }
                     (self.body)
                     @if let Some(script) = self.script { script { (PreEscaped(script)) } }
@@ -85,6 +81,24 @@ impl Page {
         };
         keyquake_results::escape::html(&page)
     }
+}
+
+fn navigation(depth: usize) -> Markup {
+    html! {
+        nav.site aria-label="Pages" {
+            a href={ (up(depth)) "index.html" } { "Latest campaign" }
+            a href={ (up(depth)) "runs.html" } { "All runs" }
+        }
+    }
+}
+
+/// Links the report of a run to the other pages. The stored file has no such links, because it opens on its own.
+pub fn with_navigation(report: &str) -> String {
+    report.replacen(
+        "<body>",
+        &format!("<body>{}", navigation(2).into_string()),
+        1,
+    )
 }
 
 /// Returns the relative path from a page at this depth to the root directory.

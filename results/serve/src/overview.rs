@@ -112,16 +112,22 @@ impl Overview {
             .cohorts
             .iter()
             .filter(|one| one.exposure.rated > 0 && position(one) == Some(0));
-        let findings = list(ledger.findings(&known, &|_| true), &known, &scope).into_iter();
+        let findings = list(ledger, &|_| true, &known, &scope);
         let stored = totals.rows.iter().filter(|(_, row)| row.usage.is_some());
         Overview {
-            latest: campaigns.first().and_then(CampaignHead::load),
-            tested: latest
-                .clone()
-                .next()
-                .map(|one| tested(&one.key.system, latest.flat_map(|one| &one.key.builds))),
+            latest: campaigns
+                .first()
+                .and_then(|one| one.load(&Vec::from_iter(&findings))),
+            tested: latest.clone().next().map(|one| {
+                tested(
+                    &one.key.system,
+                    latest.flat_map(|one| &one.key.builds),
+                    &totals.build_names,
+                )
+            }),
             has_previous: scope.previous.rated() > 0,
             findings: findings
+                .into_iter()
                 .map(|one| FindingHistory::of(one, totals, &campaigns, &positions))
                 .collect(),
             stored: stored.map(|(id, _)| id.clone()).collect(),

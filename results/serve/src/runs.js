@@ -54,4 +54,6 @@ const compare = () => {
 form.addEventListener('input', filter);
 form.addEventListener('submit', (event) => event.preventDefault());
 document.getElementById('compare').addEventListener('click', compare);
+// After Back, the browser restores the form only once the script has run.
+window.addEventListener('pageshow', filter);
 filter();

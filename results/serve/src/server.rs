@@ -28,7 +28,7 @@ use percent_encoding::percent_decode_str;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
 
-use super::layout::{Medium, POLICY, Page, segment, up};
+use super::layout::{Medium, POLICY, Page, segment, up, with_navigation};
 use super::pages;
 use super::site::Site;
 
@@ -39,6 +39,7 @@ const NOT_EMBEDDED: &str = "frame-ancestors 'none'";
 /// The policy for the files of a run, which allows inline styles and nothing else.
 const FILE_POLICY: &str =
     "default-src 'none'; style-src 'unsafe-inline'; sandbox; frame-ancestors 'none'";
+const HTML: &str = "text/html; charset=utf-8";
 /// The number of bytes read from a file at a time.
 const CHUNK_BYTES: usize = 64 * 1024;
 /// The delay after `accept` fails, for example because no file descriptor is free.
@@ -87,6 +88,8 @@ async fn handle(
     uri: Uri,
     headers: HeaderMap,
 ) -> Response {
+    let depth = uri.path().matches('/').count().saturating_sub(1);
+    let error_response = |status, why: &str| error_response(status, why, depth);
     if let Err(why) = check_origin(&uri, &headers, port) {
         return error_response(StatusCode::FORBIDDEN, why);
     }
@@ -98,7 +101,7 @@ async fn handle(
         return ([(ALLOW, "GET, HEAD")], page).into_response();
     }
     let failed = |why: &str| error_response(StatusCode::INTERNAL_SERVER_ERROR, why);
-    match tokio::task::spawn_blocking(move || respond(&site, &uri)).await {
+    match tokio::task::spawn_blocking(move || respond(&site, &uri, depth)).await {
         Ok(Ok(response)) => response,
         Ok(Err(error)) => failed(&with_causes(&error)),
         Err(_) => {
@@ -133,7 +136,7 @@ fn check_origin(uri: &Uri, headers: &HeaderMap, port: u16) -> Result<(), &'stati
     }
 }
 
-fn respond(site: &Arc<Site>, uri: &Uri) -> anyhow::Result<Response> {
+fn respond(site: &Arc<Site>, uri: &Uri, depth: usize) -> anyhow::Result<Response> {
     let path = uri.path().trim_start_matches('/').split('/');
     let address: Result<Vec<_>, _> = path
         .map(|part| percent_decode_str(part).decode_utf8())
@@ -142,6 +145,7 @@ fn respond(site: &Arc<Site>, uri: &Uri) -> anyhow::Result<Response> {
         return Ok(error_response(
             StatusCode::BAD_REQUEST,
             "The URL is not valid UTF-8.",
+            depth,
         ));
     };
     let address: Vec<&str> = address.iter().map(AsRef::as_ref).collect();
@@ -161,6 +165,7 @@ fn respond(site: &Arc<Site>, uri: &Uri) -> anyhow::Result<Response> {
         error_response(
             StatusCode::NOT_FOUND,
             "This page does not exist, or the run was deleted.",
+            depth,
         )
     };
     let ["runs", run, path @ ..] = address.as_slice() else {
@@ -174,6 +179,10 @@ fn respond(site: &Arc<Site>, uri: &Uri) -> anyhow::Result<Response> {
         data if data.is_dir() => {
             let dir = site.results.path().join(run).join(&path);
             page_response(StatusCode::OK, &listing(&dir, &address)?)
+        }
+        data if data.is_file() && path == Path::new(pages::REPORT) => {
+            let page = with_navigation(&io::read_to_string(file)?);
+            response(StatusCode::OK, HTML, FILE_POLICY, page.into())
         }
         data if data.is_file() => file_response(&path, file, data.len()),
         // Reading a named pipe could block forever.
@@ -213,25 +222,20 @@ fn listing(dir: &Path, address: &[&str]) -> anyhow::Result<Page> {
     Ok(Page::new(title, depth, body))
 }
 
-fn error_response(status: StatusCode, why: &str) -> Response {
+fn error_response(status: StatusCode, why: &str, depth: usize) -> Response {
     let title = status.canonical_reason().unwrap_or("Request rejected");
-    page_response(status, &pages::error_page(title, why, 0))
+    page_response(status, &pages::error_page(title, why, depth))
 }
 
 fn page_response(status: StatusCode, page: &Page) -> Response {
     let policy = format!("{}; {NOT_EMBEDDED}", *POLICY);
-    response(
-        status,
-        "text/html; charset=utf-8",
-        &policy,
-        page.html().into(),
-    )
+    response(status, HTML, &policy, page.html().into())
 }
 
 fn file_response(path: &Path, file: File, length: u64) -> Response {
     let extension = path.extension().and_then(|extension| extension.to_str());
     let kind = match extension.unwrap_or_default() {
-        "html" => "text/html; charset=utf-8",
+        "html" => HTML,
         "json" | "jsonl" | "log" | "toml" | "txt" | "xml" => "text/plain; charset=utf-8",
         _ => "application/octet-stream",
     };

@@ -26,7 +26,7 @@ const RECORDINGS: usize = 4;
 pub struct Site {
     pub results: Arc<ResultsDir>,
     /// The file of accepted findings.
-    known: PathBuf,
+    pub known: PathBuf,
     index: Mutex<RunIndex>,
     ledger: Mutex<ResultsLedger>,
     state: Mutex<IndexState>,

@@ -1,10 +1,12 @@
 //! Formats operations, times and numbers for display.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use elle_rs::history::{Action, FaultStep, Kind, Op, Step, words};
+use keyquake_audit::EvidenceIndex;
 pub use keyquake_findings::shortened;
-use keyquake_judge::{Judgement, RootCause};
+use keyquake_judge::{Judgement, RootCause, Violation};
 pub use keyquake_record::grouped;
 use keyquake_record::{FaultInterval, fault_number};
 
@@ -228,6 +230,25 @@ pub fn fault_status(fault: &FaultInterval) -> &'static str {
     } else {
         "armed only"
     }
+}
+
+/// Returns the time by which a violation was on disk, or `None` if it concerns no file. That is when the file was
+/// copied, unless its node had stopped for good before.
+pub fn on_disk_by(evidence: &EvidenceIndex, finding: &Violation, end_ns: u64) -> Option<u64> {
+    let file = finding.location.file.as_ref()?;
+    let copies = (evidence.collections.iter())
+        .filter(|copy| Path::new(file).starts_with(&copy.folder))
+        .map(|copy| copy.time_ns);
+    let sidecars = (evidence.sidecars.iter())
+        .filter(|copy| copy.file.as_ref() == Some(file))
+        .map(|copy| copy.time_ns);
+    let copied_ns = copies.chain(sidecars).next().unwrap_or(end_ns);
+    let last = (evidence.loads.iter())
+        .rfind(|process| Some(&process.node) == finding.location.node.as_ref());
+    let stopped_ns = last
+        .and_then(|process| process.ended_ns)
+        .unwrap_or(u64::MAX);
+    Some(finding.time_ns.unwrap_or(copied_ns.min(stopped_ns)))
 }
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ use keyquake_judge::{Judgement, Violation};
 use crate::run_info::RunInfo;
 pub use collect::{Collected, Completion, Counts};
 pub use describe::{
-    describe_targets, fault_status, fault_targets, node_name, seconds, worst_first,
+    describe_targets, fault_status, fault_targets, node_name, on_disk_by, seconds, worst_first,
 };
 pub use junit::{checks as junit_of_checks, render as junit_of_run};
 pub use keyquake_record::counted;

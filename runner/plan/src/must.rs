@@ -16,10 +16,10 @@ pub struct Must {
     /// A description of the finding, for readers of the file.
     #[serde(default)]
     pub what: String,
-    /// The releases that must reproduce the finding.
+    /// The releases, commits or digests that must reproduce the finding.
     #[serde(default)]
     pub on: Vec<String>,
-    /// The first release on which every run must be valid.
+    /// The first release on which every run must be valid. A commit stands for every build that `on` does not list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub valid_from: Option<String>,
     /// How often the plan reproduced the finding on a release that has the bug.
@@ -103,13 +103,51 @@ impl Must {
         })
     }
 
-    /// Rejects a `valid-from` that can't be compared with any other release.
+    /// Replaces commits and digests with `release`, for a build that has these `names` and runs as that release.
+    #[doc(hidden)]
+    pub fn resolve(&mut self, release: &str, names: &[String]) {
+        let is_own = |one: &String| {
+            names.iter().any(|name| {
+                name == one
+                    || is_hash(one)
+                        && is_hash(name)
+                        && (name.starts_with(one) || one.starts_with(name))
+            })
+        };
+        if self.on.iter().any(is_own) {
+            self.on.push(release.to_owned());
+        }
+        if self.valid_from.as_deref().is_some_and(is_hash) {
+            self.valid_from = Some(release.to_owned());
+        }
+    }
+
+    /// Rejects a `valid-from` that can't be compared with any other release, or that must also show the finding.
     ///
     /// # Errors
-    /// The name has no version, stage or date.
+    /// The name is no version, stage, date or commit, or `on` lists it.
     pub fn check(&self) -> anyhow::Result<()> {
-        self.valid_from.as_deref().map_or(Ok(()), version::check)
+        let Some(fixed) = &self.valid_from else {
+            return Ok(());
+        };
+        anyhow::ensure!(
+            !self.on.iter().any(|one| one.eq_ignore_ascii_case(fixed)),
+            "`{fixed}` cannot both show the finding and be valid; if both builds run as that release, name them by \
+             their commits"
+        );
+        if is_hash(fixed) {
+            return Ok(());
+        }
+        version::check(fixed)
     }
+}
+
+/// Returns whether a name is a commit or a digest, which may be abbreviated.
+fn is_hash(name: &str) -> bool {
+    let is_commit = name.len() >= 7
+        && name.chars().all(|ch| ch.is_ascii_hexdigit())
+        && name.chars().any(|ch| ch.is_ascii_alphabetic());
+    is_commit || name.starts_with("sha256:")
 }
 
 #[cfg(test)]
@@ -147,5 +185,24 @@ mod tests {
         let more = text.replace("shown = 3", "shown = 11");
         let error = toml::from_str::<Must>(&more).unwrap_err().to_string();
         assert!(error.contains("11 of 10 trials"), "{error}");
+    }
+
+    #[test]
+    fn commits_tell_builds_of_one_release_apart() {
+        let pinned = |on: &str, valid_from: &str| Must {
+            show: "F-3k9q".to_owned(),
+            what: String::new(),
+            on: vec![on.to_owned()],
+            valid_from: Some(valid_from.to_owned()),
+            frequency: None,
+        };
+        let expected = ["1b8cafce0123", "76409d940abc"].map(|commit| {
+            let mut must = pinned("1b8cafc", "76409d9");
+            must.check().unwrap();
+            must.resolve("6f", &[commit.to_owned()]);
+            must.of("6f").unwrap()
+        });
+        assert_eq!(expected, [Expected::Shows, Expected::Valid]);
+        assert!(pinned("6f", "6f").check().is_err());
     }
 }

@@ -11,6 +11,7 @@ use keyquake_campaigns::campaign::releases::drop_missing_releases;
 use keyquake_campaigns::gate::baseline::Baseline;
 use keyquake_campaigns::gate::blind_spot::BlindSpot;
 use keyquake_campaigns::gate::builds::{GateBuilds, GateIdentities, describe};
+use keyquake_campaigns::gate::fixes;
 use keyquake_campaigns::gate::identity::short_name;
 use keyquake_campaigns::gate::log::{RANDOM, digest};
 use keyquake_campaigns::gate::plans::{GatePlans, spares_per_trial};
@@ -119,7 +120,18 @@ impl<'a> GateInput<'a> {
         } else {
             spares_per_trial(&self.file)
         };
-        GatePlans::of(&self.file, dir, &self.builds, host, self.args.seed, spares)
+        // The hosts of a sharded gate have different results, but must agree on the plans.
+        let is_shared = self.args.share.share.is_some() || self.file.share.is_some();
+        let results =
+            (!is_shared && self.args.record.is_none()).then_some(&*self.args.results.root);
+        GatePlans::of(
+            &self.file,
+            (dir, results),
+            &self.builds,
+            host,
+            self.args.seed,
+            spares,
+        )
     }
 
     /// Locks the work directory. Call this before starting any thread.
@@ -195,11 +207,14 @@ impl<'a> GateInput<'a> {
             baseline: self.baseline.clone(),
             previous: identities.previous.parts.clone(),
             name: None,
+            fixed: plans.fixed.clone(),
             block_pre_existing: rules.block_pre_existing,
             suite: built_in
                 .map(|one| one.name.clone())
                 .chain(omitted.filter(|name| {
-                    name != RANDOM && plans.listed.iter().all(|listed| listed != name)
+                    name != RANDOM
+                        && !name.starts_with(fixes::PREFIX)
+                        && plans.listed.iter().all(|listed| listed != name)
                 }))
                 .collect(),
             is_random_optional: rules.suite.is_on(),

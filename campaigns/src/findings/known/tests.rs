@@ -21,11 +21,11 @@ fn accept_records_expiry_and_preserves_comments() {
         until: until.map(|date| date.parse().unwrap()),
         ..KnownFinding::default()
     };
-    KnownFindings::accept(&path, finding("slow", Some("2027-03-01"))).unwrap();
+    KnownFindings::accept(&path, finding("slow", Some("2027-03-01")), |_| false).unwrap();
     let text = fs::read_to_string(&path).unwrap();
     fs::write(&path, format!("# ours\n{text}")).unwrap();
-    KnownFindings::accept(&path, finding("late", None)).unwrap();
-    assert!(!KnownFindings::accept(&path, finding("late", None)).unwrap());
+    KnownFindings::accept(&path, finding("late", None), |_| false).unwrap();
+    assert!(!KnownFindings::accept(&path, finding("late", None), |_| false).unwrap());
     assert!(fs::read_to_string(&path).unwrap().starts_with("# ours\n"));
 
     let known = KnownFindings::read(&path).unwrap();
@@ -51,8 +51,8 @@ fn accepting(trials: &[TrialRecord]) -> KnownFindings {
     let path = dir.path().join("known.toml");
     for finding in findings(trials.iter()) {
         for known in KnownFinding::of(&finding, "issue 1", None) {
-            assert!(KnownFindings::accept(&path, known.clone()).unwrap());
-            assert!(!KnownFindings::accept(&path, known).unwrap());
+            assert!(KnownFindings::accept(&path, known.clone(), |_| false).unwrap());
+            assert!(!KnownFindings::accept(&path, known, |_| false).unwrap());
         }
     }
     KnownFindings::read(&path).unwrap()

@@ -1,6 +1,6 @@
 //! The definition of a situation.
 
-use keyquake_plan::generate::{Aim, TrialKind};
+use keyquake_plan::generate::{Aim, TrialKind, kinds};
 use keyquake_systems::StoreFacts;
 
 use super::clients::ClientEvents;
@@ -61,6 +61,12 @@ impl Situation {
             aim: Some(aim),
             ..self
         }
+    }
+
+    /// Returns whether a plan causes the situation directly. A bug can cause the others, such as a change of the leader
+    /// or a refused start.
+    pub fn is_caused_by_plan(&self) -> bool {
+        matches!(self.counter, Counter::Cluster(_)) && self.kind != &kinds::GUARDS
     }
 
     pub fn applies_to(&self, store: &StoreFacts) -> bool {

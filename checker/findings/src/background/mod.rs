@@ -37,12 +37,12 @@ pub struct Background<'a> {
 }
 
 impl<'a> Background<'a> {
-    /// `logs` is the directory of the nodes' logs.
-    pub fn read(run: &'a RecordedRun, context: &'a FindingContext, logs: &Path) -> Self {
+    /// `logs` is the directory of the nodes' logs. Without it, no log line is quoted.
+    pub fn read(run: &'a RecordedRun, context: &'a FindingContext, logs: Option<&Path>) -> Self {
         Background {
             run,
             context,
-            logs: process_logs::read(logs),
+            logs: logs.map(process_logs::read).unwrap_or_default(),
         }
     }
 

@@ -121,7 +121,7 @@ fn the_background_of_a_crash_has_the_faults_and_tasks_of_its_node() {
         ("pause", 0, 12),
     ]);
     let run = RecordedRun::default();
-    let lines = crate::Background::read(&run, &context, "".as_ref()).describe(&violation(
+    let lines = crate::Background::read(&run, &context, None).describe(&violation(
         "exit",
         Some("n1"),
         Some(9),

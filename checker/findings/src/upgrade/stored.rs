@@ -8,7 +8,6 @@ use serde::{Deserialize, Deserializer};
 use crate::anomalies;
 use crate::earlier_ids::EarlierIds;
 use crate::occurrence::FindingOccurrence;
-use crate::scope::OccurrenceScope;
 use crate::signature::Signature;
 use crate::violation::{Circumstances, ViolationGroup};
 
@@ -26,8 +25,6 @@ struct StoredOccurrence {
     severity: Option<Severity>,
     expected: Option<String>,
     violations: Option<Vec<ViolationGroup>>,
-    #[serde(default)]
-    scope: OccurrenceScope,
     invariant: String,
     anomaly: String,
     explanation: String,
@@ -61,7 +58,6 @@ impl<'de> Deserialize<'de> for FindingOccurrence {
             violations: (stored.violations).unwrap_or_else(|| vec![unknown_violation()]),
             signature: stored.signature,
             expected: stored.expected,
-            scope: stored.scope,
             invariant,
             anomaly,
             explanation: stored.explanation,

@@ -1,14 +1,15 @@
-//! The page of a finding: its history, affected releases, smallest plan, commands, bug report and log lines.
+//! The page of a finding: its reproducers, evidence, history, commands and bug report.
 
 use keyquake_campaigns::campaign::bug_report;
-use keyquake_campaigns::findings::evidence::{Evidence, violation_of};
-use keyquake_campaigns::findings::listed::without_duplicates;
+use keyquake_campaigns::findings::evidence::{Evidence, LogExcerpts, violation_of};
+use keyquake_campaigns::findings::listed::{ListedFinding, without_duplicates};
+use keyquake_results::{counted, shell_quote};
 use maud::{Markup, html};
 
-use super::super::layout::{Page, command, minute, up};
-use super::super::log_lines;
+use super::super::layout::{Medium, Page, command, minute};
 use super::super::overview::{FindingHistory, Overview};
 use super::super::site::{OpenRun, Site};
+use super::finding_logs::logs;
 use super::{finding_link, notes, run_link};
 
 const DEPTH: usize = 1;
@@ -16,14 +17,19 @@ const DEPTH: usize = 1;
 const TRIALS: usize = 20;
 
 /// Renders the page of a finding. If two findings share the ID, the page shows both.
-pub fn page(site: &Site, overview: &Overview, id: &str) -> anyhow::Result<Option<Page>> {
+pub fn page(
+    site: &Site,
+    overview: &Overview,
+    id: &str,
+    medium: Medium,
+) -> anyhow::Result<Option<Page>> {
     let mut all: Vec<&FindingHistory> = overview
         .findings
         .iter()
         .filter(|one| one.id() == id)
         .collect();
     if all.is_empty() {
-        return Ok(None);
+        return Ok(consequence(overview, id));
     }
     // Start with the occurrence that reopened the finding.
     all.sort_by_key(|one| !one.listed.is_open());
@@ -33,15 +39,58 @@ pub fn page(site: &Site, overview: &Overview, id: &str) -> anyhow::Result<Option
             .run(&one.listed.finding.shortest)
             .map(|run| site.open_run(&run))
             .transpose()?;
-        body = html! { (body) (finding(overview, one, shortest.as_ref())) };
+        body = html! { (body) (finding(site, overview, one, shortest.as_ref(), medium)) };
     }
     Ok(Some(Page::new(format!("Finding {id}"), DEPTH, body)))
 }
 
-fn finding(overview: &Overview, one: &FindingHistory, shortest: Option<&OpenRun>) -> Markup {
+/// Renders the page of a finding that has occurred only as a consequence of others.
+fn consequence(overview: &Overview, id: &str) -> Option<Page> {
+    let causes = Vec::from_iter(overview.findings.iter().filter_map(|one| {
+        let cause = &one.listed.finding;
+        let at = cause
+            .symptoms
+            .iter()
+            .position(|symptom| symptom.id() == id)?;
+        Some((cause, &cause.symptom_titles[at]))
+    }));
+    let (_, title) = causes.first()?;
+    let body = html! {
+        h1 { "Finding " (id) }
+        p { strong { (title) } }
+        p { "It has occurred only as a consequence of:" }
+        ul { @for (cause, _) in &causes { li { (finding_link(&cause.id, DEPTH)) " " (cause.title) } } }
+    };
+    Some(Page::new(format!("Finding {id}"), DEPTH, body))
+}
+
+fn finding(
+    site: &Site,
+    overview: &Overview,
+    one: &FindingHistory,
+    shortest: Option<&OpenRun>,
+    medium: Medium,
+) -> Markup {
+    let excerpts = match medium {
+        Medium::Server => LogExcerpts::Included,
+        Medium::Files => LogExcerpts::Omitted,
+    };
+    // An exported page is read on other hosts, whose paths differ.
+    let option = |name: &str, path: &std::path::Path| match medium {
+        Medium::Server => format!(
+            " --{name} {}",
+            shell_quote(std::path::absolute(path).unwrap_or_default().as_os_str())
+        ),
+        Medium::Files => String::new(),
+    };
+    let (results, known) = (
+        option("results", site.results.path()),
+        option("known", &site.known),
+    );
+    let members = members(overview, one);
     let finding = &one.listed.finding;
     let occurrence = &finding.occurrence;
-    let details = shortest.map(|open| Evidence::read(&open.run.dir, occurrence));
+    let details = shortest.map(|open| Evidence::read(&open.run.dir, occurrence, excerpts));
     let explanation = details
         .as_ref()
         .map_or(&occurrence.explanation, |details| &details.observed);
@@ -49,13 +98,14 @@ fn finding(overview: &Overview, one: &FindingHistory, shortest: Option<&OpenRun>
     html! {
         header {
             h1 { "Finding " (finding.id) }
-            div.banner.violated {
+            div.banner.(if one.listed.is_fixed() { "valid" } else { "violated" }) {
                 p.word { (finding.title) }
                 p { strong { "Severity: " } (finding.severity) }
                 p { strong { "Expected: " } (occurrence.expectation()) }
                 p { strong { "Observed: " } (explanation) }
                 @if let Some(circumstances) = finding.only_seen() { p { "Seen only " (circumstances) "." } }
                 @if let Some(common) = finding.in_common() { p { (common.replace('`', "\"")) "." } }
+                @if let Some(blocked) = finding.blocks.describe() { p { strong { "Blocks: " } (blocked) } }
                 @let status = one.listed.status();
                 @if !status.is_empty() { p { strong { "Status: " } (status) } }
             }
@@ -66,21 +116,26 @@ fn finding(overview: &Overview, one: &FindingHistory, shortest: Option<&OpenRun>
             }
         }
         main {
-            @if let Some((open, details)) = shortest.zip(details.as_ref()) { (evidence(one, open, &details.background)) }
+            (reproducers(&one.listed))
+            (kinds(overview, one))
+            @if let Some((open, details)) = shortest.zip(details.as_ref()) { (evidence(one, open, &details.background, medium)) }
             @else if let Some(excerpt) = &occurrence.said { h2 { "Log" } pre { (excerpt) } }
-            (group(overview, one))
+            (group(one, &members))
             (history(one))
             @if !finding.symptoms.is_empty() {
                 h2 { "Consequences" }
-                ul { @for symptom in finding.consequences() { li { (symptom) } } }
+                ul { @for (symptom, title) in finding.symptoms.iter().zip(&finding.symptom_titles) { li { (finding_link(&symptom.id(), DEPTH)) " " (title) } } }
             }
             h2 { "Commands" }
+            p { "Prove a fix:" }
+            (command(&format!("keyquake replay {} --binary ./fixed --previous-binary ./old{results}", finding.id)))
             p { "Measure how often this finding reproduces, and search for a smaller plan that reproduces it:" }
-            (command(&format!("keyquake replay {}", finding.id)))
-            (command(&format!("keyquake shrink {}", finding.id)))
+            (command(&format!("keyquake replay {}{results}", finding.id)))
+            (command(&format!("keyquake shrink {}{results}", finding.id)))
             p { "Save the plan as a regression test, or accept the finding so that it no longer fails campaigns:" }
-            (command(&format!("keyquake findings pin {0} {0}.toml", finding.id)))
-            (command(&format!("keyquake findings accept {} --reason 'issue 123'", finding.id)))
+            (command(&format!("keyquake findings pin {0} {0}.toml{results}", finding.id)))
+            @let group = if members.len() > 1 { " --group" } else { "" };
+            (command(&format!("keyquake findings accept {}{group} --reason 'issue 123'{results}{known}", finding.id)))
             h2 { "Smallest plan" }
             @match shortest {
                 Some(_) => p { "From run " (run_link(&finding.shortest, DEPTH)) ":" },
@@ -90,9 +145,10 @@ fn finding(overview: &Overview, one: &FindingHistory, shortest: Option<&OpenRun>
             @if let Some(open) = shortest {
                 h2 { "Bug report" }
                 p { "Click to select the text:" }
-                pre.command.long tabindex="0" { (bug_report::markdown(finding, &open.run.dir)) }
+                pre.command.long tabindex="0" { (bug_report::markdown(finding, &members, &open.run.dir, excerpts)) }
             }
             h2 { "Trials" }
+            @if medium == Medium::Server { p { a href={ "../runs.html?finding=" (finding.id) } { "All stored runs with this finding" } } }
             ul { @for id in finding.trials.iter().rev().take(TRIALS) { li { @if overview.stored.contains(id) { (run_link(id, DEPTH)) } @else { (id) " (not stored here)" } } } }
             @if let Some(more @ 1..) = finding.trials.len().checked_sub(TRIALS) {
                 p.soft { "Earlier trials not shown: " (more) "." }
@@ -101,23 +157,70 @@ fn finding(overview: &Overview, one: &FindingHistory, shortest: Option<&OpenRun>
     }
 }
 
-/// Renders the other findings with the same probable cause.
-fn group(overview: &Overview, one: &FindingHistory) -> Markup {
+/// Returns the finding, followed by the others of its group.
+fn members<'a>(overview: &'a Overview, one: &'a FindingHistory) -> Vec<&'a ListedFinding> {
     let all = overview.findings.iter().map(|other| &other.listed);
-    let others =
-        all.filter(|other| other.group == one.listed.group && other.finding.id != one.id());
+    let others = all.filter(|other| {
+        other.group.is_some() && other.group == one.listed.group && other.finding.id != one.id()
+    });
+    [vec![&one.listed], without_duplicates(others)].concat()
+}
+
+fn group(one: &FindingHistory, members: &[&ListedFinding]) -> Markup {
     html! {
         @if let Some(group) = &one.listed.group {
-            h2 { "Probable cause" }
-            p { (group.cause) ". Other findings in this group:" }
-            ul { @for other in without_duplicates(others) { li { (finding_link(&other.finding.id, DEPTH)) " " (other.finding.title) } } }
-            (command(&format!("keyquake findings accept {} --group --reason 'issue 123'", one.id())))
+            h2 { "Group of " (group.id) }
+            p { "One reproducer always shows these findings together, or they are marked as duplicates:" }
+            ul { @for other in members { li { (finding_link(&other.finding.id, DEPTH)) " " (other.finding.title) } } }
+        }
+    }
+}
+
+fn reproducers(listed: &ListedFinding) -> Markup {
+    let all = &listed.investigation.reproducers;
+    html! {
+        @if !all.is_empty() {
+            h2 { "Reproducers" }
+            table.rows {
+                thead { tr { @for head in ["Plan", "Needs", "Time", "Shown"] { th scope="col" { (head) } } } }
+                tbody { @for one in all {
+                    tr {
+                        th.nowrap scope="row" { (one.file) }
+                        td.wrap data-name="Needs" { (one.needs_text()) }
+                        td.nowrap data-name="Time" { (format!("{:.0} s", one.time_s)) }
+                        td.nowrap data-name="Shown" { (one.frequency.shown()) " of " (counted(one.frequency.trials(), "trial")) }
+                    }
+                } }
+            }
+        }
+    }
+}
+
+/// Renders the kinds of occurrence, if there are several.
+fn kinds(overview: &Overview, one: &FindingHistory) -> Markup {
+    let all = &one.listed.finding.kinds;
+    html! {
+        @if all.len() > 1 {
+            h2 { "Kinds of occurrence" }
+            table.rows {
+                thead { tr { @for head in ["Kind", "Trials", "Example"] { th scope="col" { (head) } } } }
+                tbody { @for kind in all {
+                    tr {
+                        th scope="row" { (kind.what) }
+                        td data-name="Trials" { (kind.trials) }
+                        td.wrap {
+                            (kind.example)
+                            @if overview.stored.contains(&kind.trial) { span.meaning { (run_link(&kind.trial, DEPTH)) } }
+                        }
+                    }
+                } }
+            }
         }
     }
 }
 
 /// Renders the counterexample and the surrounding log lines from the trial with the smallest plan.
-fn evidence(one: &FindingHistory, open: &OpenRun, background: &[String]) -> Markup {
+fn evidence(one: &FindingHistory, open: &OpenRun, background: &[String], medium: Medium) -> Markup {
     let occurrence = &one.listed.finding.occurrence;
     let finding = open
         .judgement
@@ -134,7 +237,7 @@ fn evidence(one: &FindingHistory, open: &OpenRun, background: &[String]) -> Mark
                 p.soft { "In run " (run_link(open.run.id(), DEPTH)) "." }
             }
         }
-        (logs(one, open))
+        (logs(open, occurrence.time_ns.or_else(|| super::run::time_of(open, finding?)), medium))
     }
 }
 
@@ -157,7 +260,7 @@ fn history(one: &FindingHistory) -> Markup {
         (rates("Release", releases))
         details {
             summary { "Builds" }
-            ul { @for build in &one.listed.finding.builds { li { code { (build) } } } }
+            ul { @for build in one.listed.finding.named_builds() { li { code { (build) } } } }
         }
     }
 }
@@ -176,31 +279,6 @@ fn rates(what: &str, rows: impl Iterator<Item = (String, (usize, usize))>) -> Ma
                         }
                     }
                 }
-            }
-        }
-    }
-}
-
-/// Renders the log lines around the time at which the finding occurred in the trial with the smallest plan.
-fn logs(one: &FindingHistory, open: &OpenRun) -> Markup {
-    let occurrence = &one.listed.finding.occurrence;
-    let time_ns = occurrence.time_ns.or_else(|| {
-        open.recording
-            .last_operation_ns(violation_of(open.judgement.as_ref()?, occurrence)?)
-    });
-    let nodes = time_ns.map(|time_ns| log_lines::around(&open.run.dir, time_ns));
-    html! {
-        @if let Some(time_ns) = time_ns {
-            @let time = format!("{:.1} s", time_ns as f64 / 1e9);
-            h2 { "Logs around " (time) }
-            @for node in nodes.iter().flatten() {
-                h3 { (node.node) }
-                pre.log { (node.lines.join("\n")) }
-            }
-            @if nodes.iter().flatten().next().is_none() { p { "No node logged anything at that time, or the logs were removed." } }
-            p {
-                a href={ (up(DEPTH)) "runs/" (super::segment(open.run.id())) "/index.html"
-                    (super::super::zoom_chart::Window::around(time_ns, open.recording.collected.end_ns).link()) } { "Show the timeline at this time" }
             }
         }
     }

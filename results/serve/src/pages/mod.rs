@@ -2,6 +2,7 @@
 
 mod compare;
 mod finding;
+mod finding_logs;
 mod latest;
 mod run;
 mod runs;
@@ -14,7 +15,7 @@ use super::layout::{Medium, Page, segment, up};
 use super::overview::Overview;
 use super::site::Site;
 
-pub use self::run::FILES;
+pub use self::run::{FILES, REPORT};
 pub use self::runs::all_in_one;
 
 /// The query parameters of a URL.
@@ -33,7 +34,7 @@ pub fn page(
         ["runs.html"] => Some(runs::page(&site.runs()?, query)),
         ["compare.html"] => Some(compare::page(site, query)?),
         ["findings", file] => match file.strip_suffix(".html") {
-            Some(id) => finding::page(site, overview, id)?,
+            Some(id) => finding::page(site, overview, id, medium)?,
             None => None,
         },
         ["runs", id, "" | "index.html"] => {

@@ -7,7 +7,8 @@ use keyquake_audit::EvidenceIndex;
 use keyquake_judge::{InvariantVerdict, Verdict, Violation};
 use keyquake_record::FaultInterval;
 use keyquake_results::{
-    chart, fault_status, fault_targets, invariant_cells, node_name, seconds, shell_quote,
+    chart, fault_status, fault_targets, invariant_cells, node_name, on_disk_by, seconds,
+    shell_quote,
 };
 use keyquake_runner::with_causes;
 use maud::{Markup, html};
@@ -24,9 +25,10 @@ const DEPTH: usize = 2;
 const FINDINGS: usize = 5;
 /// The maximum number of faults, disk copies or sidecar states in a list.
 const ROWS: usize = 60;
+pub const REPORT: &str = "report.html";
 /// The files that the page links to, with their labels.
 pub const FILES: [(&str, &str); 5] = [
-    ("report.html", "Full report"),
+    (REPORT, "Full report"),
     ("plan.toml", "Plan"),
     ("verdict.json", "Verdict as JSON"),
     ("run.json", "Run as JSON"),
@@ -150,10 +152,16 @@ fn timeline(
 }
 
 /// Returns the time at which a finding occurred.
-fn time_of(open: &OpenRun, finding: &Violation) -> Option<u64> {
-    open.recording
+pub(super) fn time_of(open: &OpenRun, finding: &Violation) -> Option<u64> {
+    let on_disk = || {
+        let evidence = open.run.dir.read_evidence().ok()??;
+        on_disk_by(&evidence, finding, open.recording.collected.end_ns)
+    };
+    (open
+        .recording
         .last_operation_ns(finding)
-        .or(finding.time_ns)
+        .or(finding.time_ns))
+    .or_else(on_disk)
 }
 
 fn counterexamples(open: &OpenRun, invariants: &[&InvariantVerdict]) -> Markup {

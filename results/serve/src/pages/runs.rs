@@ -150,6 +150,7 @@ fn row(run: &Arc<IndexedRun>, more: &Markup) -> Markup {
             }
             td {
                 (verdict(run.verdict)) " " (values(Facet::Invariant))
+                @if run.values(Facet::Finding).next().is_some() { span.meaning { (values(Facet::Finding)) } }
                 @if let Some(problem) = &run.problem { span.meaning { (problem) } }
             }
             td {

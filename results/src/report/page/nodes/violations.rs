@@ -1,12 +1,10 @@
 //! When the violations of a run happened.
 
-use std::path::Path;
-
 use keyquake_judge::{ObjectHistory, Verdict, Violation};
 
 use super::shapes::{LaneMark, LaneSymbol};
 use crate::invariant_label;
-use crate::report::describe::rounded_seconds;
+use crate::report::describe::{on_disk_by, rounded_seconds};
 use crate::report::page::View;
 
 /// Returns a mark for the first occurrence of each cause, or of each violated invariant if the verdict has no causes.
@@ -26,7 +24,12 @@ pub fn marks(view: &View) -> Vec<LaneMark> {
                 && finding.time_ns.is_none_or(|ns| Some(ns) >= cause.time_ns)
         };
         let findings = judgement.invariant(&cause.invariant)?.findings.iter();
-        let mut mark = earliest(view, &cause.invariant, findings.filter(is_of_cause))?;
+        // The marker belongs to the violation that the cause's explanation describes.
+        let described = findings
+            .clone()
+            .filter(|one| one.explanation == cause.explanation);
+        let mut mark = earliest(view, &cause.invariant, described)
+            .or_else(|| earliest(view, &cause.invariant, findings.filter(is_of_cause)))?;
         if let Some(name) = &cause.name {
             mark.tooltip = format!("{name}. {}", mark.tooltip);
             let labels = mark
@@ -65,15 +68,10 @@ fn earliest<'a>(
 fn time_of(view: &View, finding: &Violation) -> (u64, &'static str) {
     let (collected, evidence) = (view.collected, &view.sources.evidence);
     let is_of_objects = ObjectHistory::position(&collected.objects, finding).is_some();
-    if let Some(file) = finding.location.file.as_ref().filter(|_| !is_of_objects) {
-        let copies = (evidence.collections.iter())
-            .filter(|copy| Path::new(file).starts_with(&copy.folder))
-            .map(|copy| copy.time_ns);
-        let sidecars = (evidence.sidecars.iter())
-            .filter(|copy| copy.file.as_ref() == Some(file))
-            .map(|copy| copy.time_ns);
-        let time_ns = finding.time_ns.or(copies.chain(sidecars).next());
-        return (time_ns.unwrap_or(collected.end_ns), "on disk by");
+    if let Some(time_ns) =
+        on_disk_by(evidence, finding, collected.end_ns).filter(|_| !is_of_objects)
+    {
+        return (time_ns, "on disk by");
     }
     let invocations = collected
         .counterexample(finding)
