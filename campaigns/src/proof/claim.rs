@@ -131,6 +131,12 @@ impl Claim {
             && new.clean >= self.clean_needed(plan, 0.5)
     }
 
+    /// Returns whether the candidate has been given up without a single trial that counts.
+    pub fn is_blocked(&self, plan: &ProofPlan) -> bool {
+        let new = self.counts(plan, Candidate);
+        new.shown + new.clean == 0 && new.blind.len() >= BLIND_MAX
+    }
+
     /// Returns the positions of the plans whose other symptoms are compared.
     pub fn compared_plans(&self) -> impl Iterator<Item = usize> {
         (self.related.iter()).flat_map(|related| related.iter().copied().chain([self.plan]))
@@ -186,8 +192,9 @@ impl Claim {
         let wants_old = old.shown + running_old < SHOWN_MIN + new.blind.len().min(SHOWN_MIN)
             && plan.started(Previous) < PREVIOUS_MAX;
         let is_ahead = plan.started(Candidate) > plan.started(Previous);
-        let wants_new =
-            new.clean + running_new < self.required(plan) && (old.shown > 0 || !is_ahead);
+        let wants_new = new.clean + running_new < self.required(plan)
+            && new.blind.len() + running_new < BLIND_MAX + 2 * new.clean
+            && (old.shown > 0 || !is_ahead);
         match (wants_old, wants_new) {
             (true, true) if is_ahead => Some(Previous),
             (_, true) => Some(Candidate),

@@ -127,8 +127,11 @@ impl Proof {
                 .iter()
                 .filter(|one| self.result_of(one).is_alive())
         };
+        // If no trial reaches the preconditions, a new bug may be in the way.
+        let blocked = (self.claims.iter()).filter(|one| one.is_blocked(&self.plans[one.plan]));
         let compared = open()
             .flat_map(Claim::compared_plans)
+            .chain(blocked.map(|one| one.plan))
             .filter_map(|at| self.next_comparison(at));
         let claimed = open().filter_map(|claim| {
             let side = claim.next_side(&self.plans[claim.plan], self.head_start)?;

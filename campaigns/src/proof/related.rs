@@ -104,6 +104,10 @@ impl RelatedPlans {
             if plan.workloads.len() > LIGHT_WORKLOADS_MAX {
                 plan.workloads.sort_by_key(|one| !is_own(one));
                 plan.workloads.truncate(2);
+                // Without the others' load, the requests of a single client would rarely overlap with any.
+                for one in &mut plan.workloads {
+                    (one.clients, one.rate) = (one.clients.max(4), one.rate.max(40.0));
+                }
                 plan.require.clear();
             }
             (one.name.clone(), plan, !one.forms.has_race())

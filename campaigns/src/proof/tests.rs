@@ -101,6 +101,16 @@ fn a_removed_guard_is_new() {
 }
 
 #[test]
+fn a_hang_that_hides_the_bug_is_new() {
+    let (report, _) = prove(|_, _| TrialRecord {
+        is_incomplete: true,
+        ..result(&["hang"])
+    });
+    assert_eq!(report.verdict().0, Verdict::Violated, "{report:#?}");
+    assert!(report.gone.is_empty() && ids(&report.new).contains(&signature("hang").id()));
+}
+
+#[test]
 fn trials_that_miss_a_precondition_prove_nothing() {
     let changes: [fn(&mut TrialRecord); 3] = [
         |record| record.situations.clear(),
