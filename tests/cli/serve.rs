@@ -130,6 +130,7 @@ fn serves_and_exports_runs_and_findings() {
     assert!(all.contains("&lt;script&gt;"), "{all}");
     for (query, listed) in [
         ("verdict=valid", &valid),
+        (&format!("finding={finding}"), &broken),
         ("invariant=LIN&text=STALE", &broken),
         ("workload=counter&fault=pause", &broken),
     ] {
@@ -156,7 +157,11 @@ fn serves_and_exports_runs_and_findings() {
     let report = server.page(&format!("/runs/{broken}/report.html"));
     let stored = scene.dir.path().join("runs").join(&broken);
     let stored = fs::read_to_string(stored.join("report.html")).expect("a report");
-    assert_eq!(report, stored);
+    let (_, body) = stored.split_once("<body>").expect("a body");
+    assert!(report.ends_with(body) && report.contains("../../runs.html"));
+    let host = format!("localhost:{}", server.port);
+    let missing = server.request("GET", "/runs/deleted/index.html", &host, "");
+    assert!(missing.body.contains("../../runs.html"), "{}", missing.body);
     let logs = server.page(&format!("/runs/{broken}/logs/"));
     assert!(logs.contains("n1.log"), "{logs}");
     let both = server.page(&format!("/compare.html?run={broken}&run={valid}"));
@@ -185,7 +190,8 @@ fn serves_and_exports_runs_and_findings() {
     for page in &pages {
         check_links(page);
     }
-    assert!(pages.contains(&site.join(format!("findings/{finding}.html"))));
+    let exported = fs::read_to_string(site.join(format!("findings/{finding}.html")));
+    assert!(!exported.expect("its page").contains("Logs around"));
 
     // The server notices changes to the results directory, and refreshes its index in the background.
     fs::remove_dir_all(scene.dir.path().join("runs").join(&valid)).expect("the run is deleted");

@@ -132,8 +132,14 @@ pub fn a_group_is_accepted_only_on_request(cli: &FakeCli) {
     }
     let all = cli.run("findings --json").json();
     let [id, of] = [0, 1].map(|at| string(&all[at]["id"]));
-    assert_eq!(cli.run(&format!("findings duplicate {id} --of {id}")).code, 2);
-    assert_eq!(cli.run(&format!("findings duplicate {id} --of {of}")).code, 0);
+    assert_eq!(
+        cli.run(&format!("findings duplicate {id} --of {id}")).code,
+        2
+    );
+    assert_eq!(
+        cli.run(&format!("findings duplicate {id} --of {of}")).code,
+        0
+    );
     let all = cli.run("findings --json").json();
     let group = array(&all)
         .iter()

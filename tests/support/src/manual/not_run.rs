@@ -110,6 +110,14 @@ pub const NOT_RUN: &[(&str, &str)] = &[
         "needs an existing finding; `fake_runner` accepts a finding",
     ),
     (
+        "keyquake replay F-3k9q --binary ./fixed --previous-binary ./old > proof.md",
+        "needs an existing finding; `week` proves a fix",
+    ),
+    (
+        "keyquake findings duplicate F-3k9q --of F-dt5a",
+        "needs existing findings; `fake_runner` marks a duplicate",
+    ),
+    (
         "keyquake replay F-3k9q --times 20",
         "needs an existing finding; `fake_runner` tests replays",
     ),
