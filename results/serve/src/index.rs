@@ -10,7 +10,8 @@ use std::time::SystemTime;
 use keyquake_judge::{Judgement, Verdict};
 use keyquake_results::{RunDir, RunInfo, Runs};
 use keyquake_runner::with_causes;
-use keyquake_trials::TrialNote;
+use keyquake_trials::read::read_trial;
+use keyquake_trials::{TrialNote, TrialRecord};
 use rayon::prelude::*;
 use serde::Deserialize;
 
@@ -156,18 +157,16 @@ impl RunIndex {
             .unwrap_or_default();
         let mut facets = facets(info.as_ref(), judgement.as_ref(), &plan);
         let note = TrialNote::read(dir.path());
-        let causes = judgement.iter().flat_map(|judgement| &judgement.causes);
-        let names = causes.flat_map(|cause| {
-            let consequences = cause
-                .consequences
-                .iter()
-                .filter_map(|one| one.name.as_ref());
-            cause.name.iter().chain(consequences)
-        });
-        facets.extend(names.clone().map(|name| (Facet::Finding, name.id.clone())));
+        // The verdict of an earlier release lacks the IDs, or has outdated ones. Whatever keeps the record from being
+        // read is already the run's problem.
+        let is_valid = (judgement.as_ref()).is_some_and(|one| one.verdict == Verdict::Valid);
+        let record = (!is_valid)
+            .then(|| read_trial(&dir).ok().flatten())
+            .flatten();
+        let found = Vec::from_iter(record.iter().flat_map(TrialRecord::all_occurrences));
+        facets.extend(found.iter().map(|one| (Facet::Finding, one.signature.id())));
         let mut text = text(dir.id(), info.as_ref(), &facets);
-        for term in names
-            .map(|name| &name.title)
+        for term in (found.iter().map(|one| &one.title))
             .chain(&note.kind)
             .chain(&note.plan)
         {

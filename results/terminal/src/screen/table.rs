@@ -65,8 +65,17 @@ impl Layout {
 }
 
 impl Screen {
-    /// Adds a table with a header for each column.
+    /// Adds a table with a header for each column. Empty columns are omitted, because their headers take scarce width.
     pub fn table(&mut self, indent: usize, heads: &[&str], rows: &[Vec<TonedText>]) {
+        let has_text = |at: &usize| {
+            let mut cells = rows.iter().filter_map(|row| row.get(*at));
+            rows.is_empty() || cells.any(|cell| !cell.text.is_empty())
+        };
+        let kept = Vec::from_iter((0..heads.len()).filter(has_text));
+        let heads = Vec::from_iter(kept.iter().map(|at| heads[*at]));
+        let cells =
+            |row: &Vec<_>| Vec::from_iter(kept.iter().filter_map(|at| row.get(*at)).cloned());
+        let rows: &[Vec<TonedText>] = &Vec::from_iter(rows.iter().map(cells));
         let columns = heads.iter().enumerate().map(|(column, head)| {
             let cells = rows.iter().filter_map(|row| row.get(column));
             let texts = cells.map(|cell| cell.text.as_str()).chain([*head]);
