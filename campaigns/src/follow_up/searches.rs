@@ -37,8 +37,9 @@ const DRY_TRIALS: u32 = 20;
 const CREDIT_MIN: f64 = 25.0;
 /// The seconds of trials that a typical search takes until it has a reproducer.
 const TYPICAL_S: f64 = 300.0;
-/// A finding at this position of the list gets half as much time as the first.
-const HALF_RANK: f64 = 8.0;
+/// A finding at this position of the list gets half as much time as the first. Users read about that far, so the share
+/// falls slowly before it, and quickly after it.
+const HALF_RANK: f64 = 14.0;
 /// The number of occurrences whose plans are compared with a finding's reproducers.
 const OCCURRENCES: usize = 20;
 
@@ -168,7 +169,7 @@ impl Searches {
             Some(one) if one.needs.is_none() => 3.0,
             Some(_) => 6.0,
         };
-        (TYPICAL_S + spent as f64) * (1.0 + (f64::from(rank) / HALF_RANK).powi(2)) * progress
+        (TYPICAL_S + spent as f64) * (1.0 + (f64::from(rank) / HALF_RANK).powi(4)) * progress
     }
 
     /// Returns the search of a finding, and starts one if an occurrence is left that no reproducer explains.
