@@ -116,7 +116,7 @@ pub(super) fn first_kind(occurrence: &FindingOccurrence) -> Option<&str> {
 
 /// Returns the occurrence of a finding in a trial, unless the nodes' lack of CPU time may explain it.
 pub fn reproduction<'a>(trial: &'a TrialRecord, id: &str) -> Option<&'a FindingOccurrence> {
-    (trial.find(id)).filter(|one| !(trial.was_starved && needs_isolation(one, trial)))
+    (trial.find_same(id)).filter(|one| !(trial.was_starved && needs_isolation(one, trial)))
 }
 
 /// Returns whether host load can explain an occurrence. It cannot explain an outage that never ended, which a rare race

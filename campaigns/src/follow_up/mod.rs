@@ -196,7 +196,7 @@ impl<'a> FollowUpQueue<'a> {
         };
         let is_unseen = |one: &FindingOccurrence| {
             !(self.campaign.trials.values())
-                .any(|other: &TrialRecord| other.find(&one.signature.id()).is_some())
+                .any(|other: &TrialRecord| other.find_same(&one.signature.id()).is_some())
         };
         if is_current && record.all_occurrences().any(is_unseen) {
             self.campaign.start(&own.plan);

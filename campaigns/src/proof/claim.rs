@@ -98,7 +98,7 @@ impl Claim {
         for sample in plan.of(side) {
             if reproduction(&sample.record, &self.id).is_some() {
                 counts.shown += 1;
-            } else if sample.record.find(&self.id).is_some() {
+            } else if sample.record.find_same(&self.id).is_some() {
                 counts
                     .blind
                     .push("an outage occurred while the host was overloaded".to_owned());

@@ -57,7 +57,7 @@ impl Preconditions {
         let Some(first) = reproductions.first() else {
             return Preconditions::default();
         };
-        let occurrence = first.record.find(id);
+        let occurrence = first.record.find_same(id);
         let is_common =
             |holds: &dyn Fn(&ProofSample) -> bool| reproductions.iter().all(|one| holds(one));
         // If the bug is that a step was accepted, the fix rejects it.

@@ -166,7 +166,7 @@ impl Proof {
                 before.is_some_and(|before| missed(before, line.candidate.trials as u32) < ERROR)
                     && self
                         .candidate_trials()
-                        .all(|one| one.find(&line.id).is_none())
+                        .all(|one| one.find_same(&line.id).is_none())
             };
             if self.result(&report.finding) == Some(ClaimResult::Gone) && seen.insert(id.clone()) {
                 report.gone.extend(self.line(at, &id).filter(is_gone));
@@ -201,7 +201,7 @@ impl Proof {
         let extents = self.plans[plan].of(side).iter().filter_map(|one| {
             let record = &one.record;
             let found = record
-                .find(id)
+                .find_same(id)
                 .map(|found| found.violations.iter().map(|one| one.extent.max(1)).sum());
             found.or((record.is_decided() && !record.is_incomplete).then_some(0))
         });
@@ -211,7 +211,7 @@ impl Proof {
     fn line(&self, plan: usize, id: &str) -> Option<ProofLine> {
         let first = |side| {
             let mut all = self.plans[plan].of(side).iter();
-            all.find_map(|one| Some((&one.record.id, one.record.find(id)?)))
+            all.find_map(|one| Some((&one.record.id, one.record.find_same(id)?)))
         };
         let new = first(BuildSide::Candidate);
         let (_, example) = new.or_else(|| first(BuildSide::Previous))?;

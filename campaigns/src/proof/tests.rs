@@ -101,6 +101,16 @@ fn a_removed_guard_is_new() {
 }
 
 #[test]
+fn a_narrower_finding_is_not_the_same_bug() {
+    let mut other = result(&["old"]);
+    let earlier = serde_json::json!({ "catch_alls": [signature("crash")], "former": [] });
+    other.occurrences[0].earlier = serde_json::from_value(earlier).unwrap();
+    assert!(other.find(&signature("crash").id()).is_some());
+    let (report, _) = prove(|_, _| other.clone());
+    assert_eq!(report.verdict().0, Verdict::Valid, "{report:#?}");
+}
+
+#[test]
 fn a_hang_that_hides_the_bug_is_new() {
     let (report, _) = prove(|_, _| TrialRecord {
         is_incomplete: true,

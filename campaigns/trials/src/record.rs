@@ -224,6 +224,11 @@ impl TrialRecord {
         current.or_else(|| all.find(|one| one.has_id(id)))
     }
 
+    /// Like [`Self::find`], for experiments that must not take one bug for another.
+    pub fn find_same(&self, id: &str) -> Option<&FindingOccurrence> {
+        self.all_occurrences().find(|one| one.is_same_bug(id))
+    }
+
     /// Returns the reason for a missing verdict.
     pub fn failure(&self) -> &str {
         let reason = self.note.failed.as_deref();
