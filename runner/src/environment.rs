@@ -31,6 +31,9 @@ use super::run_builds::RunBuilds;
 use super::start_failure::StartFailure;
 use super::stop::StopToken;
 use super::{RunOptions, disks, journal_dir, keys};
+use keyquake_operator::FirstStart;
+
+use crate::first_start;
 use crate::observer::Observer;
 
 /// The grace period between asking a node to terminate and killing it.
@@ -69,6 +72,7 @@ pub struct Environment {
     hooks: JoinSet<()>,
     /// The leader at the time when the cluster started serving.
     pub first_leader: Option<u16>,
+    pub first_start: Option<Arc<FirstStart>>,
     /// The time origin of the logs and the history.
     started: Instant,
     /// When the current phase started.
@@ -161,6 +165,7 @@ impl Environment {
                 cluster: None,
                 hooks: JoinSet::new(),
                 first_leader: None,
+                first_start: None,
                 started,
                 phase_started: started,
             })
@@ -187,7 +192,8 @@ impl Environment {
         // Propagate a KMS error only after storing the cluster, so that `tear_down` can still remove its network.
         kms?;
         self.hooks = self.system.start_hooks(&cluster)?;
-        cluster.start_first(self.plan.cluster.nodes).await?;
+        self.first_start =
+            first_start::start(&self.plan, &*self.system, &self.specs, &cluster).await?;
         let deadline = tokio::time::Instant::now() + self.system.facts().start_timeout;
         for spec in self.members() {
             self.ready(&cluster, spec, deadline).await?;

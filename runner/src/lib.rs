@@ -18,6 +18,7 @@ pub mod exact;
 mod exit_reason;
 mod exits;
 mod final_restarts;
+mod first_start;
 mod go_version;
 mod groups;
 mod host_failure;

@@ -57,6 +57,7 @@ pub struct RunningCluster {
     pub requests: Option<Requests>,
     releases: RecordedReleases,
     pub keeper: LeaderKeeper,
+    first_start: Option<Arc<keyquake_operator::FirstStart>>,
     run_dir: PathBuf,
     times_apart: Mutex<Vec<TimeApart>>,
     backoff: Mutex<ReconnectBackoff>,
@@ -99,6 +100,7 @@ impl RunningCluster {
             load: Backoff::new(system.facts().recovery_bound),
             requests,
             keeper: LeaderKeeper::default(),
+            first_start: environment.first_start.clone(),
             times_apart: Mutex::default(),
             backoff: Mutex::new(ReconnectBackoff::new(max_backoff_ns)),
         }
@@ -119,6 +121,7 @@ impl RunningCluster {
         let maintenance = maintenance.as_deref();
         let maintained = maintenance.map(|maintenance| Maintained {
             maintenance,
+            first_start: self.first_start.as_deref(),
             releases: &self.releases,
             rollout: &self.rollout,
         });

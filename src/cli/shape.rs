@@ -5,7 +5,7 @@ use keyquake_cluster::{KmsKind, NetworkMode};
 use keyquake_operator::Leaders;
 use keyquake_plan::generate::PlanOptions;
 use keyquake_plan::{ClusterPlan, Encryption, RuntimeName};
-use keyquake_systems::{GROUPS_MAX, SystemName};
+use keyquake_systems::{GROUPS_MAX, SystemName, facts};
 
 use super::defaults::defaults;
 use super::store_name::StoreNameParser;
@@ -19,9 +19,9 @@ pub struct ShapeArgs {
     /// How long the workloads run (default: 30s, or longer if the requested faults need it)
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     pub time: Option<std::time::Duration>,
-    /// The number of nodes
-    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
-    pub nodes: u16,
+    /// The number of nodes (default: 3, or the nearest size that the store supports)
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=9))]
+    pub nodes: Option<u16>,
     /// The number of Raft groups (elastickv and the reference store only)
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=i64::from(GROUPS_MAX)))]
     pub groups: u16,
@@ -102,7 +102,11 @@ impl ShapeArgs {
             first_port: self.first_port,
             snapshot_every: self.snapshot_every,
             bugs: self.bug.clone(),
-            ..ClusterPlan::new(self.system, self.nodes)
+            ..ClusterPlan::new(
+                self.system,
+                self.nodes
+                    .unwrap_or_else(|| facts(self.system).usual_size()),
+            )
         };
         PlanOptions {
             seed: self.seed,

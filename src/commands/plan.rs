@@ -2,8 +2,9 @@
 
 use anyhow::anyhow;
 use keyquake_cluster::{NetworkKind, NetworkMode};
+use keyquake_operator::Scenario;
 use keyquake_plan::Plan;
-use keyquake_plan::generate::{self, HostCapabilities};
+use keyquake_plan::generate::{self, HostCapabilities, PlanOptions};
 use keyquake_runner::HostSupport;
 use keyquake_trials::progress::warn;
 
@@ -18,16 +19,9 @@ pub fn print(mut args: Box<PlanArgs>) -> Result<Done, Failure> {
     system.warnings().into_iter().for_each(warn);
     let binaries = args.programs.for_store(system, runtime).map_err(input)?;
     if let Some(scenario) = args.built_in.scenario {
-        let plan = generate::scenario_plan(scenario, &options).map_err(input)?;
-        return print_if_runnable(&plan);
+        return print_if_runnable(&scenario_plan(scenario, &options).map_err(input)?);
     }
-    let loopback = NetworkKind::Loopback {
-        why: "loopback was requested".to_owned(),
-    };
-    let support = HostSupport {
-        network: loopback,
-        is_elsewhere: false,
-    };
+    let support = this_host();
     let host = HostCapabilities {
         network: (options.cluster.network == NetworkMode::Loopback).then_some(&support.network),
         ..support.capabilities(&[runtime])
@@ -37,6 +31,26 @@ pub fn print(mut args: Box<PlanArgs>) -> Result<Done, Failure> {
         eprintln!("{note}");
     }
     print_if_runnable(&generated.plan)
+}
+
+/// Returns the plan of a scenario for this host, and prints what it omits.
+pub(super) fn scenario_plan(scenario: &Scenario, options: &PlanOptions) -> anyhow::Result<Plan> {
+    let has_disks = this_host().capabilities(&[options.cluster.runtime]).power;
+    let plan = generate::scenario_plan(scenario, options, has_disks)?;
+    for (title, needs) in generate::scenario_gaps(&plan) {
+        eprintln!("not tested: {title} (needs {needs})");
+    }
+    Ok(plan)
+}
+
+fn this_host() -> HostSupport {
+    let network = NetworkKind::Loopback {
+        why: "loopback was requested".to_owned(),
+    };
+    HostSupport {
+        network,
+        is_elsewhere: false,
+    }
 }
 
 fn print_if_runnable(plan: &Plan) -> Result<Done, Failure> {

@@ -130,7 +130,7 @@ fn uses_other_builds(stored: &StoredPlan) -> bool {
 /// Returns the plan that `--scenario` or `--plan` names, or `None` if a random plan is to be generated.
 fn given_plan(args: &RunArgs) -> anyhow::Result<Option<StoredPlan>> {
     if let Some(scenario) = args.built_in.scenario {
-        let plan = generate::scenario_plan(scenario, &args.shape.options())?;
+        let plan = super::plan::scenario_plan(scenario, &args.shape.options())?;
         return Ok(Some(StoredPlan { plan, run: None }));
     }
     let Some(name) = &args.plan else {

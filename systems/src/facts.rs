@@ -1,14 +1,17 @@
 //! What a store supports and promises.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use keyquake_operator::{KeyRotation, Release, SupportedSteps};
+use keyquake_operator::{KeyRotation, KeyStep, Release, SupportedSteps};
 use keyquake_workloads::{Capabilities, Protocol};
 
 use crate::older_variable::OlderVariable;
 use crate::raft_log::RaftLog;
+
+pub(crate) const CLUSTER_SIZES: RangeInclusive<u16> = 1..=9;
 
 /// The constant properties of a store under one variant. They don't depend on its nodes or binaries.
 #[derive(Clone, Debug)]
@@ -24,6 +27,8 @@ pub struct StoreFacts {
     pub adapter_paths: Vec<PathBuf>,
     pub(crate) protocols: Vec<(Protocol, Capabilities)>,
 
+    /// The supported numbers of nodes, in ascending order. There is at least one.
+    pub cluster_sizes: Vec<u16>,
     /// How long a new cluster may take to serve clients.
     pub start_timeout: Duration,
     /// How long operations may keep failing after the last fault.
@@ -56,6 +61,9 @@ pub struct StoreFacts {
     pub has_encryption: bool,
     /// Whether the store creates its own keys and cannot run without encryption.
     pub always_encrypts: bool,
+    /// Whether keyquake knows any key, and so can search the disks for it.
+    pub reveals_keys: bool,
+    pub reports_key_version: bool,
     /// Whether the store file has a command that lists the ciphertexts on a disk.
     pub lists_envelopes: bool,
     /// The pattern of a file that a node removes while it starts with its next key.
@@ -77,6 +85,30 @@ impl StoreFacts {
     pub fn capabilities(&self, protocol: Protocol) -> Capabilities {
         let found = self.protocols.iter().find(|(one, _)| *one == protocol);
         found.map_or(Capabilities::NONE, |(_, capabilities)| *capabilities)
+    }
+
+    /// Returns the supported cluster size that is nearest to `wanted`.
+    pub fn nearest_size(&self, wanted: u16) -> u16 {
+        let sizes = self.cluster_sizes.iter().copied().rev();
+        sizes
+            .min_by_key(|size| size.abs_diff(wanted))
+            .unwrap_or(wanted)
+    }
+
+    /// Returns the cluster size of a plan that needs no other.
+    pub fn usual_size(&self) -> u16 {
+        self.nearest_size(3)
+    }
+
+    /// Checks whether a cluster can tolerate the failure of a node.
+    pub fn has_replicas(&self) -> bool {
+        self.cluster_sizes.last() >= Some(&3)
+    }
+
+    pub fn key_steps(&self) -> &[KeyStep] {
+        self.maintenance
+            .as_ref()
+            .map_or(&[], |steps| &steps.key_steps)
     }
 
     /// Returns the names of the maintenance tasks.
@@ -120,7 +152,10 @@ impl StoreFacts {
 
     /// Checks whether operator steps can be generated, assuming that the data is encrypted.
     pub fn has_steps(&self) -> bool {
-        self.rotates_keys() || self.changes_members() || !self.tasks().is_empty()
+        self.rotates_keys()
+            || self.changes_members()
+            || !self.tasks().is_empty()
+            || self.key_steps().contains(&KeyStep::WrongKey)
     }
 
     pub fn rotates_online(&self) -> bool {

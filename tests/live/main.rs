@@ -18,6 +18,7 @@ mod full_disk;
 mod gate;
 mod groups;
 mod inherited_settings;
+mod key_life;
 mod key_lifecycle;
 mod library;
 mod links;

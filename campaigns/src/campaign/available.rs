@@ -1,6 +1,6 @@
 //! Determines which faults and settings a campaign file can list, given what the store supports and the host allows.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use keyquake_cluster::KmsKind;
 use keyquake_nemesis::{FAULTS, FaultKind};
@@ -24,6 +24,7 @@ const GROUPS: [u16; 2] = [1, 3];
 /// setting.
 pub struct Available {
     pub nodes: Vec<u16>,
+    usual_size: u16,
     pub groups: Vec<u16>,
     pub encryption: Vec<Encryption>,
     pub kms: Vec<KekSource>,
@@ -95,7 +96,11 @@ impl Available {
         let store = keyquake_systems::facts(system);
         let unpromised = unpromised(system, None);
         let (mut faults, mut excluded) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
-        for kind in FAULTS.into_iter().filter(|kind| has_kms || !kind.needs_kms) {
+        let fits = |kind: &FaultKind| store.cluster_sizes.last() >= Some(&kind.nodes_min);
+        for kind in FAULTS
+            .into_iter()
+            .filter(|kind| fits(kind) && (has_kms || !kind.needs_kms))
+        {
             let of_store = unpromised.get(kind.name).cloned();
             match of_store.or_else(|| host_limit(kind)) {
                 Some(reason) => excluded.entry(reason).or_default().push(kind.name),
@@ -117,7 +122,10 @@ impl Available {
             Vec::new()
         };
         Available {
-            nodes: NODES.into(),
+            nodes: BTreeSet::from(NODES.map(|size| store.nearest_size(size)))
+                .into_iter()
+                .collect(),
+            usual_size: store.usual_size(),
             groups: GROUPS
                 .into_iter()
                 .filter(|_| store.has_raft_groups)
@@ -187,7 +195,7 @@ impl Available {
             .chain(Named::all(NamedKind::Encryption, encryption))
             .chain(Named::all(
                 NamedKind::Nodes,
-                missing(&self.nodes, &combine.nodes, 3),
+                missing(&self.nodes, &combine.nodes, self.usual_size),
             ))
             .chain(Named::all(
                 NamedKind::Kms,

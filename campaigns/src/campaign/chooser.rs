@@ -396,7 +396,10 @@ impl<'a> Chooser<'a> {
                 runtime: runtime.unwrap_or_default(),
                 snapshot_every: pick(&mut self.rng, &combine.snapshot_every)
                     .map(|entries| entries / divisor),
-                ..ClusterPlan::new(self.file.system, nodes.unwrap_or(3))
+                ..ClusterPlan::new(
+                    self.file.system,
+                    nodes.unwrap_or_else(|| keyquake_systems::facts(self.file.system).usual_size()),
+                )
             },
             workload,
             faults,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use keyquake_nemesis::{FaultKind, PARTITION_ONE, PAUSE};
-use keyquake_operator::{Call, KeyRotation, Release, split_build};
+use keyquake_operator::{Call, KeyRotation, KeyStep, Release, split_build};
 use keyquake_plan::Encryption;
 use keyquake_plan::generate::Aim;
 use keyquake_systems::SystemName;
@@ -24,9 +24,12 @@ pub(super) fn settings(file: &CampaignFile, situation: &Situation) -> Result<Com
     // Only a file trigger can crash a node while it starts.
     let is_rolling =
         keyquake_systems::facts(file.system).key_rotation() == Some(KeyRotation::Rolling);
-    if let (true, Some(Aim::Crash(_)), Some(why)) =
-        (is_rolling, &situation.aim, &file.no_file_triggers)
-    {
+    let needs_triggers = match situation.aim {
+        Some(Aim::Crash(_)) => is_rolling,
+        Some(Aim::KeyStep(step)) => step.is_crash(),
+        _ => false,
+    };
+    if let Some(why) = file.no_file_triggers.as_ref().filter(|_| needs_triggers) {
         return Err(format!("needs `file` triggers: {why}"));
     }
     for &need in situation.needs.iter() {
@@ -90,6 +93,14 @@ fn narrow(combine: &mut Combine, need: Need, system: SystemName) -> Result<(), S
             )
         }
         Need::Rollout | Need::Tasks => has_steps(combine),
+        Need::KeyStep(step) => {
+            has_steps(combine)?;
+            // The trial starts without encryption, but its other steps are chosen as for an encrypted one.
+            if step == KeyStep::Enable {
+                keep_levels(&mut combine.clone(), system, &[Encryption::Off])?;
+            }
+            keep_levels(combine, system, &[Encryption::Storage])
+        }
         Need::MemberChanges => has_steps(combine).and(keep_one_group(combine)),
         Need::Lifecycle => {
             has_steps(combine)?;

@@ -85,6 +85,9 @@ impl CrashedOperation {
             // Use a single node, because peers would otherwise restore any data that the node loses.
             (plan.cluster.nodes, plan.cluster.spares) = (1, 0);
         }
+        if cluster.is_none() {
+            plan.cluster.nodes = keyquake_systems::facts(system).nearest_size(plan.cluster.nodes);
+        }
         operation.prepare(&mut plan.cluster);
         ensure!(
             !operation.is_lifecycle() || plan.cluster.release == Release::R9.as_str(),

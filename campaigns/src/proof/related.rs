@@ -60,7 +60,10 @@ impl RelatedPlans {
         reproductions: &[&ProofSample],
         id: &str,
     ) -> Vec<(String, Plan, bool)> {
-        let Some(occurrence) = reproductions.first().and_then(|one| one.record.find_same(id)) else {
+        let Some(occurrence) = reproductions
+            .first()
+            .and_then(|one| one.record.find_same(id))
+        else {
             return Vec::new();
         };
         let situations = Preconditions::of(id, reproductions).situations;

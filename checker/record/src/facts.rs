@@ -27,6 +27,9 @@ pub struct FaultFacts {
     /// The disk operation at which the fault's trigger paused the node, for display.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub held_at: Option<String>,
+    /// The file operations at which a `crash-points` step killed its node.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub crash_points: Vec<String>,
     /// The result of a step that was meant to rotate a key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rotation: Option<RotationFacts>,

@@ -6,7 +6,7 @@ use keyquake_audit::{
 };
 use keyquake_cluster::{KMS_RECORD_FILE, node_name};
 use keyquake_nemesis::may_be_hit;
-use keyquake_operator::{Call, CallRequest, Outcome};
+use keyquake_operator::{Call, CallRequest, KeyStep, Outcome};
 use keyquake_plan::{Encryption, Plan};
 use keyquake_record::{changes, node_position};
 use keyquake_results::RunInfo;
@@ -102,10 +102,9 @@ impl StoredRun {
     /// Returns the values in the run's histories, and where each may appear in plaintext.
     fn planted(&self, encrypts_itself: bool) -> anyhow::Result<Canaries> {
         let (plan, history) = (&self.plan, &self.history);
-        let level = if encrypts_itself {
-            Encryption::Raft
-        } else {
-            plan.cluster.encryption
+        let level = match plan.cluster.encryption {
+            Encryption::Storage if encrypts_itself => Encryption::Raft,
+            level => level,
         };
         let (rows_index, rows_ns) = cutover(history, plan, Call::EnableStorageEnvelope);
         let (log_index, log_ns) = cutover(history, plan, Call::EnableRaftEnvelope);
@@ -155,7 +154,16 @@ fn cutover(history: &History, plan: &Plan, call: Call) -> (u64, u64) {
         };
         let is_cutover =
             is_accepted && CallRequest::of(planned).is_some_and(|request| request.call == call);
-        fault.at(FaultStep::Effective).filter(|_| is_cutover)
+        // A store file has both cutovers at once, when every node has restarted with a key.
+        let mut starts = timeline
+            .outcomes
+            .iter()
+            .filter(|one| one.event.fault == number);
+        let is_enabled = plan.key_step(planned) == Some(KeyStep::Enable)
+            && starts.all(|one| one.observed == Some(Outcome::Serves));
+        fault
+            .at(FaultStep::Effective)
+            .filter(|_| is_cutover || is_enabled)
     });
     effective
         .map(|event| (event.index, event.time_ns))

@@ -7,7 +7,7 @@
 //! [`generate`](generate()) generates schedules by walking the model.
 //!
 //! A store defined by a store file implements [`Maintenance`] instead, and supports the steps `roll`, `rotate-key`,
-//! `task` and `member`.
+//! `task`, `crash-points` and `member`.
 
 #![allow(missing_docs)]
 
@@ -35,15 +35,16 @@ pub use keyquake_rollout::{
     SidecarPath, Switch, Tamper, UNNAMED_RELEASE, split_build,
 };
 pub use maintenance::{
-    KeyRotation, Maintained, Maintenance, MemberRequests, ROTATE_KEY, SupportedSteps, TASK,
-    check_step, exit_line, find_exit_line, is_go_segfault, log_until,
+    CRASH_POINTS, FirstStart, KeyRequests, KeyRotation, KeyStep, Maintained, Maintenance,
+    MemberRequests, ROTATE_KEY, SupportedSteps, TASK, check_step, exit_line, find_exit_line,
+    is_go_segfault, log_until,
 };
 pub use operator::{
     Answer, DiskState, ExitReason, GroupView, KeyPaths, KeyState, Operator, RaftGroups, Releases,
 };
 pub use request::{CallRequest, Member, Roll, Save, planned};
 pub use rollout::{Expect, LostNode, Rollout, UnexplainedExit};
-pub use scenario::{SCENARIOS, Scenario};
+pub use scenario::{SCENARIOS, Scenario, StoreRotation};
 pub use stages::last_release_without;
 pub use steps::{
     ADMIN, CATALOGUE, DESTROY_KEK, MEMBER, ROLL, ROTATE_KEK, Rotations, SAVE, SPLIT, Supervision,

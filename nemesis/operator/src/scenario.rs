@@ -4,6 +4,8 @@
 //! The sequences stay valid on a slow host:
 //! every entry waits for the one before it, and no fault needs network namespaces, mounts or control groups.
 
+mod store_file;
+
 use std::time::Duration;
 
 use keyquake_invariants::Invariant;
@@ -13,7 +15,7 @@ use keyquake_nemesis::{
 use keyquake_rollout::{Call, FlagChange, Mistake, Release, Send, Switch};
 use toml::Table;
 
-use crate::maintenance::ROTATE_KEY;
+pub use self::store_file::StoreRotation;
 use crate::request::{CallRequest, Roll, planned};
 use crate::steps::{ADMIN, DESTROY_KEK, ROLL, ROTATE_KEK, TRANSFER};
 
@@ -125,21 +127,6 @@ pub static SCENARIOS: [Scenario; 4] = [
     },
 ];
 
-/// The form of `rotation` for a store file that rotates its key online.
-static ONLINE_ROTATION: Scenario = Scenario {
-    time: Duration::from_secs(60),
-    includes_rotation: false,
-    requires: &[&[
-        Invariant::Lin,
-        Invariant::Dur,
-        Invariant::Avail,
-        Invariant::RolRestart,
-        Invariant::EncPlain,
-    ]],
-    steps: online_rotation,
-    ..SCENARIOS[2]
-};
-
 impl Scenario {
     /// The size of the cluster.
     pub const NODES: u16 = 3;
@@ -147,11 +134,6 @@ impl Scenario {
     /// Returns the scenario with this name.
     pub fn named(name: &str) -> Option<&'static Scenario> {
         SCENARIOS.iter().find(|scenario| scenario.name == name)
-    }
-
-    /// Returns the form of this scenario for a store file that rotates its key online, if there is one.
-    pub fn with_online_rotation(&self) -> Option<&'static Scenario> {
-        (self.name == ONLINE_ROTATION.name).then_some(&ONLINE_ROTATION)
     }
 
     /// Returns the IDs of the invariants that a run must exercise.
@@ -162,27 +144,9 @@ impl Scenario {
 
     /// Returns the schedule for a seed, spread over `time`, which must be at least [`Scenario::time`].
     pub fn schedule(&self, seed: u64, time: Duration, has_kms: bool) -> Vec<PlannedFault> {
-        let mut script = Script {
-            rng: SeededRng::new(*b"keyquake scenario........ script", seed),
-            now: 1000,
-            has_kms,
-            entries: Vec::new(),
-        };
+        let mut script = Script::new(seed, has_kms);
         (self.steps)(&mut script);
-        let available = time.saturating_sub(TAIL).as_millis();
-        let scaled = |time: Duration| {
-            let millis = time.as_millis() * available / u128::from(script.now);
-            Duration::from_millis(millis as u64 / 10 * 10)
-        };
-        for entry in &mut script.entries {
-            if entry.when.is_none() {
-                entry.at = scaled(entry.at);
-            }
-            if entry.until.is_some() {
-                entry.hold = scaled(entry.hold);
-            }
-        }
-        script.entries
+        script.spread_over(time)
     }
 }
 
@@ -271,43 +235,6 @@ fn rotation(script: &mut Script) {
     script.roll_all(Release::R6F);
 }
 
-fn online_rotation(script: &mut Script) {
-    /// The time for a restart and an election, and for writes that must use the new key.
-    const AFTER_ROTATION: u64 = 10_000;
-    /// How long a killed leader stays down, so that it cannot succeed itself.
-    const FAILOVER: u64 = 4000;
-    let rotate = |script: &mut Script| {
-        let at = script.slot(AFTER_ROTATION);
-        script
-            .entries
-            .push(PlannedFault::held(at, 0, &ROTATE_KEY, Target::Leader));
-        at
-    };
-    let applying = || Trigger::Applying(ROTATE_KEY.name);
-    // Give the clients time to write data that is encrypted with the first key.
-    script.now += 2000;
-    rotate(script);
-
-    rotate(script);
-    script.kill_when(applying(), Target::Follower);
-
-    // A follower has to take over with a key that it has only just received.
-    let at = rotate(script) + JITTER;
-    script
-        .entries
-        .push(PlannedFault::held(at, FAILOVER, &KILL, Target::Leader));
-
-    // This kill comes last, because it is the most likely to leave the cluster unavailable.
-    rotate(script);
-    script.kill_when(applying(), Target::Leader).hold = Duration::from_millis(FAILOVER);
-
-    // Every node has to load all keys from its disk.
-    let at = script.slot(AFTER_ROTATION);
-    script
-        .entries
-        .push(PlannedFault::held(at, DOWNTIME.0, &KILL, Target::All));
-}
-
 fn key_lifecycle(script: &mut Script) {
     const ACCEPTED: &str = "accepted";
     // Give the clients time to write data that is encrypted with the initial keys.
@@ -373,6 +300,32 @@ struct Script {
 }
 
 impl Script {
+    fn new(seed: u64, has_kms: bool) -> Script {
+        Script {
+            rng: SeededRng::new(*b"keyquake scenario........ script", seed),
+            now: 1000,
+            has_kms,
+            entries: Vec::new(),
+        }
+    }
+
+    fn spread_over(mut self, time: Duration) -> Vec<PlannedFault> {
+        let available = time.saturating_sub(TAIL).as_millis();
+        let scaled = |time: Duration| {
+            let millis = time.as_millis() * available / u128::from(self.now);
+            Duration::from_millis(millis as u64 / 10 * 10)
+        };
+        for entry in &mut self.entries {
+            if entry.when.is_none() {
+                entry.at = scaled(entry.at);
+            }
+            if entry.until.is_some() {
+                entry.hold = scaled(entry.hold);
+            }
+        }
+        self.entries
+    }
+
     fn node_order(&mut self) -> Vec<u16> {
         self.rng.shuffled(&Vec::from_iter(0..Scenario::NODES))
     }

@@ -1,10 +1,10 @@
 //! Checks a plan against the capabilities of the store and the workloads, before a run creates anything.
 
-use anyhow::{Context, anyhow, ensure};
+use anyhow::{Context, anyhow, bail, ensure};
 use keyquake_cluster::node_name;
 use keyquake_nemesis::PlannedFault;
 use keyquake_operator::{
-    Call, FlagChange, ROLL, ROTATE_KEY, Release, Roll, Setup, check_step, split_build,
+    Call, FlagChange, KeyStep, ROLL, ROTATE_KEY, Release, Roll, Setup, check_step, split_build,
 };
 use keyquake_systems::SystemError;
 
@@ -19,6 +19,13 @@ impl Plan {
         self.validate()?;
         self.check_build_names()?;
         let system = keyquake_systems::facts(self.cluster.configured_system());
+        ensure!(
+            system.cluster_sizes.contains(&self.cluster.nodes),
+            "{} does not support a cluster of {}; `nodes` in its store file allows {:?}",
+            self.cluster.system,
+            self.cluster.nodes,
+            system.cluster_sizes
+        );
         for workload in &self.workloads {
             workload.check_against(system.capabilities(workload.protocol))?;
             ensure!(
@@ -38,17 +45,33 @@ impl Plan {
             self.cluster.system
         );
         let maintenance = system.maintenance.as_ref();
+        let (mut has_key, mut has_rotated) = (level != Encryption::Off, false);
         for (number, step) in self.faults.iter().enumerate() {
             let refused = || place(number, step);
             let checked = check_step(step, maintenance);
             checked
                 .map_err(|error| anyhow!(error))
                 .with_context(refused)?;
-            ensure!(
-                step.kind != &ROTATE_KEY || level != Encryption::Off,
-                "{}: there is no key to rotate; add encryption = \"storage\" to [cluster]",
-                refused()
-            );
+            let key_step = self.key_step(step);
+            let mistake = match key_step {
+                None if step.kind == &ROTATE_KEY && !has_key => {
+                    Some("there is no key to rotate; add encryption = \"storage\" to [cluster]")
+                }
+                None | Some(KeyStep::CrashInFirstStart) => None,
+                Some(KeyStep::Enable) => has_key.then_some(
+                    "the nodes have a key already; set encryption = \"off\" in [cluster]",
+                ),
+                Some(_) if !has_key => {
+                    Some("the nodes have no key; add encryption = \"storage\" to [cluster]")
+                }
+                Some(step) => (step.follows_rotation() && !has_rotated)
+                    .then_some("it must follow a `rotate-key` step"),
+            };
+            if let Some(mistake) = mistake {
+                bail!("{}: {mistake}", refused());
+            }
+            has_key |= key_step == Some(KeyStep::Enable);
+            has_rotated |= step.kind == &ROTATE_KEY;
         }
         let name = self.cluster.system.as_str();
         if !self.cluster.bugs.is_empty() && !system.is_built_in {

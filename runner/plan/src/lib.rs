@@ -29,7 +29,7 @@ use anyhow::{Context, ensure};
 use keyquake_cluster::{DiskKind, KmsKind, NetworkMode, NodeSpec, Wiring};
 use keyquake_invariants::Invariant;
 use keyquake_nemesis::{PlannedFault, Trigger, hits_clients, port_of, proxied_port};
-use keyquake_operator::{CATALOGUE, CallRequest, FlagChange, Leaders, Release, Roll};
+use keyquake_operator::{CATALOGUE, CallRequest, FlagChange, KeyStep, Leaders, Release, Roll};
 use keyquake_systems::{SLOTS, SystemName, duration_text, in_directory, text_file, toml_text};
 use keyquake_workloads::{Workload, WorkloadOptions};
 use serde::de::DeserializeSeed;
@@ -253,6 +253,11 @@ impl Plan {
             CallRequest::of(step).is_some() || Roll::of(step).is_some_and(names)
         };
         self.cluster.encryption != Encryption::Off || self.faults.iter().any(turns)
+    }
+
+    /// Returns what an entry does to the key of a store file. The same `roll` means something else in the rollout.
+    pub fn key_step(&self, entry: &PlannedFault) -> Option<KeyStep> {
+        KeyStep::of(entry).filter(|_| !keyquake_systems::facts(self.cluster.system).has_rollout)
     }
 
     /// Returns the number of initial members plus spares.

@@ -82,6 +82,14 @@ impl TestCluster {
         }
     }
 
+    /// Returns a text such as "n1 to n3 start together".
+    pub fn starts(&self) -> String {
+        match self.specs.len() {
+            1 => "n1 starts".to_owned(),
+            last => format!("n1 to n{last} start together"),
+        }
+    }
+
     pub fn connect(&self) -> Arc<dyn Connect> {
         self.system.connect(&self.specs, Canary::of_seed(0))
     }

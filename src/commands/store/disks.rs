@@ -19,29 +19,29 @@ const LISTING_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Rotates the key, writes a value, kills the nodes and reads their files. Calls `passed` after each check.
 pub(super) async fn check(
-    three: &TestCluster,
+    usual: &TestCluster,
     is_encrypted: bool,
     passed: impl Fn(Instant, &str),
 ) -> anyhow::Result<()> {
-    let leader = &three.specs[usize::from(three.serves().await?)];
-    let keys = three
+    let leader = &usual.specs[usize::from(usual.serves().await?)];
+    let keys = usual
         .system
-        .key_inspector(&three.specs)
+        .key_inspector(&usual.specs)
         .filter(|_| is_encrypted);
     let version = match keys {
-        Some(_) => check_rotation(three, leader, &passed).await?,
+        Some(_) => check_rotation(usual, leader, &passed).await?,
         None => None,
     };
-    if !three.system.facts().capabilities(Protocol::Resp).registers {
+    if !usual.system.facts().capabilities(Protocol::Resp).registers {
         return Ok(());
     }
     let started = Instant::now();
-    three.write(leader.index, KEY).await?;
+    usual.write(leader.index, KEY).await?;
     // The files must not change while they are read.
-    for node in &three.specs {
-        three.cluster.kill(node.index).await?;
+    for node in &usual.specs {
+        usual.cluster.kill(node.index).await?;
     }
-    passed(started, scan(&three.specs, is_encrypted)?);
+    passed(started, scan(&usual.specs, is_encrypted)?);
     if let Some(keys) = keys.filter(|keys| keys.has_envelopes()) {
         let started = Instant::now();
         let listing = keys
@@ -88,12 +88,12 @@ fn check_listing(listing: &str, version: Option<u32>) -> anyhow::Result<usize> {
 /// Checks that the key can be rotated, because encrypted runs do that by default. Returns the active key version, if
 /// the store reports it.
 async fn check_rotation(
-    three: &TestCluster,
+    usual: &TestCluster,
     leader: &NodeSpec,
     passed: &impl Fn(Instant, &str),
 ) -> anyhow::Result<Option<u32>> {
     let started = Instant::now();
-    let Some(store) = three.system.maintenance(&three.specs) else {
+    let Some(store) = usual.system.maintenance(&usual.specs) else {
         return Ok(None);
     };
     ensure!(

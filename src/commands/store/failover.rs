@@ -14,27 +14,27 @@ const SLACK: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Runs the test and restarts the killed node. Returns the new leader, or `None` for a store with a fixed primary.
-pub(super) async fn check(three: &TestCluster, leader: u16) -> anyhow::Result<Option<u16>> {
-    let name = three.cluster.id(leader);
-    three.cluster.kill(leader).await?;
-    let limit = three.system.facts().recovery_bound + SLACK;
+pub(super) async fn check(usual: &TestCluster, leader: u16) -> anyhow::Result<Option<u16>> {
+    let name = usual.cluster.id(leader);
+    usual.cluster.kill(leader).await?;
+    let limit = usual.system.facts().recovery_bound + SLACK;
     let deadline = Instant::now() + limit;
-    let has_registers = three.system.facts().capabilities(Protocol::Resp).registers;
+    let has_registers = usual.system.facts().capabilities(Protocol::Resp).registers;
     let successor = loop {
-        let result = match three
+        let result = match usual
             .system
-            .leader(&three.specs)
+            .leader(&usual.specs)
             .await
             .filter(|node| *node != leader)
         {
-            Some(next) if has_registers => three.write(next, KEY).await.map(|()| next),
+            Some(next) if has_registers => usual.write(next, KEY).await.map(|()| next),
             next => next.ok_or_else(|| anyhow!("no other node is the leader")),
         };
         match result {
             Ok(next) => break Some(next),
             Err(_) if Instant::now() < deadline => tokio::time::sleep(RETRY_INTERVAL).await,
             // A store file does not state whether replicas can replace their primary.
-            Err(_) if three.system.facts().changes_at_leader_only => break None,
+            Err(_) if usual.system.facts().changes_at_leader_only => break None,
             Err(error) => {
                 return Err(error.context(format!(
                     "no node took over within {limit:?} after {name} was killed; check that [ready] waits until a \
@@ -43,8 +43,8 @@ pub(super) async fn check(three: &TestCluster, leader: u16) -> anyhow::Result<Op
             }
         }
     };
-    three.cluster.start(leader).await?;
-    three
+    usual.cluster.start(leader).await?;
+    usual
         .serves()
         .await
         .with_context(|| format!("after {name} was killed and restarted"))?;

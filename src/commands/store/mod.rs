@@ -2,9 +2,11 @@
 
 mod cluster;
 mod disks;
+mod encryption_checks;
 mod failover;
 mod operations;
 mod plans;
+mod replication;
 mod writes;
 
 use std::fs::OpenOptions;
@@ -85,6 +87,7 @@ fn check(args: &StoreCheckArgs) -> Result<Done, Failure> {
         println!("✗ {}", with_causes(&error));
         return Ok(Done::Refused);
     }
+    encryption_checks::print(&facts(name));
     println!(
         "\nThe store file works. Run the store under faults with `keyquake run --system {}`",
         args.store
@@ -92,21 +95,21 @@ fn check(args: &StoreCheckArgs) -> Result<Done, Failure> {
     Ok(Done::Fine)
 }
 
-/// Tests each operation and a kill on a single node, and then starts three nodes in each configuration.
+/// Tests each operation and a kill on the smallest cluster, and then starts the usual one in each configuration.
 async fn try_store(name: SystemName, binaries: &Programs) -> anyhow::Result<()> {
     let started = Instant::now();
     plans::check(name)?;
     passed(started, "`keyquake run` can generate plans for the store");
     let plain = SystemOptions::default();
-    let one = TestCluster::start(name, binaries, 1, &plain).await?;
-    let checked = try_one(&one).await;
-    one.end(checked).await?;
-    let three = TestCluster::start(name, binaries, 3, &plain).await?;
-    let checked = try_three(&three).await;
-    three.end(checked).await?;
     let store = facts(name);
-    for variant in store.variants {
-        let varied = name.with_variant(&variant).unwrap_or(name);
+    let smallest = TestCluster::start(name, binaries, store.nearest_size(1), &plain).await?;
+    let checked = try_smallest(&smallest).await;
+    smallest.end(checked).await?;
+    let usual = TestCluster::start(name, binaries, store.usual_size(), &plain).await?;
+    let checked = try_usual(&usual).await;
+    usual.end(checked).await?;
+    for variant in &store.variants {
+        let varied = name.with_variant(variant).unwrap_or(name);
         let setting = format!("the variant `{variant}`");
         try_configuration(varied, binaries, &plain, &setting).await?;
     }
@@ -122,7 +125,7 @@ async fn try_store(name: SystemName, binaries: &Programs) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// Checks that a three-node cluster serves requests with one of the store's optional settings.
+/// Checks that a cluster serves requests with one of the store's optional settings.
 async fn try_configuration(
     name: SystemName,
     binaries: &Programs,
@@ -131,73 +134,89 @@ async fn try_configuration(
 ) -> anyhow::Result<()> {
     let started = Instant::now();
     let failed = || format!("the store check failed with {setting} enabled");
-    let three = TestCluster::start(name, binaries, 3, options)
+    let usual = TestCluster::start(name, binaries, facts(name).usual_size(), options)
         .await
         .with_context(failed)?;
-    let mut checked = three.serves().await.map(drop);
+    let mut checked = usual.serves().await.map(drop);
     if checked.is_ok() {
-        passed(started, &format!("n1 to n3 start together with {setting}"));
+        passed(started, &format!("{} with {setting}", usual.starts()));
         if options.encryption {
-            checked = disks::check(&three, true, passed).await;
+            checked = disks::check(&usual, true, passed).await;
         }
     }
-    three.end(checked).await.with_context(failed)
+    usual.end(checked).await.with_context(failed)
 }
 
-async fn try_one(one: &TestCluster) -> anyhow::Result<()> {
+async fn try_smallest(smallest: &TestCluster) -> anyhow::Result<()> {
     let started = Instant::now();
-    one.serves().await?;
+    smallest.serves().await?;
     passed(started, "n1 starts, becomes ready, and stores a value");
-    let capabilities = one.system.facts().capabilities(Protocol::Resp);
-    for (what, outcome) in operations::each(&*one.connect(), capabilities).await {
+    let capabilities = smallest.system.facts().capabilities(Protocol::Resp);
+    for (what, outcome) in operations::each(&*smallest.connect(), capabilities).await {
         let started = Instant::now();
         outcome.with_context(|| format!("check failed: {what}"))?;
         passed(started, what);
     }
     if capabilities.registers {
         let started = Instant::now();
-        let writes = writes::during_a_kill(one).await?;
+        let writes = writes::during_a_kill(smallest).await?;
         passed(started, &writes);
     }
     Ok(())
 }
 
-async fn try_three(three: &TestCluster) -> anyhow::Result<()> {
+async fn try_usual(usual: &TestCluster) -> anyhow::Result<()> {
     let started = Instant::now();
-    let leader = three.serves().await?;
-    let name = three.cluster.id(leader);
-    passed(
-        started,
-        &format!("n1 to n3 start together, and {name} is the leader"),
-    );
-    // The failover comes first, because a readiness check that passes too early only shows in a new cluster.
-    let started = Instant::now();
-    match failover::check(three, leader).await? {
+    let leader = usual.serves().await?;
+    let name = usual.cluster.id(leader);
+    if usual.specs.len() > 1 {
+        passed(
+            started,
+            &format!("{}, and {name} is the leader", usual.starts()),
+        );
+        let started = Instant::now();
+        if replication::check(usual, leader).await? {
+            passed(
+                started,
+                &format!("every node returns a write through {name}"),
+            );
+        }
+    }
+    // The failover comes early, because a readiness check that passes too early only shows in a new cluster.
+    if usual.specs.len() > 2 {
+        try_failover(usual, leader).await?;
+    }
+    try_tasks(usual).await?;
+    disks::check(usual, usual.system.facts().always_encrypts, passed).await
+}
+
+async fn try_failover(usual: &TestCluster, leader: u16) -> anyhow::Result<()> {
+    let (started, name) = (Instant::now(), usual.cluster.id(leader));
+    match failover::check(usual, leader).await? {
         Some(next) => passed(
             started,
             &format!(
                 "{} takes over when {name} is killed, and {name} rejoins",
-                three.cluster.id(next)
+                usual.cluster.id(next)
             ),
         ),
         None => println!(
             "! no node takes over when {name} is killed, which is correct only for a fixed primary"
         ),
     }
-    try_tasks(three).await?;
-    disks::check(three, three.system.facts().always_encrypts, passed).await
+    Ok(())
 }
 
-async fn try_tasks(three: &TestCluster) -> anyhow::Result<()> {
-    let leader = three.serves().await?;
-    let name = three.cluster.id(leader);
-    let Some(maintenance) = three.system.maintenance(&three.specs) else {
+async fn try_tasks(usual: &TestCluster) -> anyhow::Result<()> {
+    let leader = usual.serves().await?;
+    let name = usual.cluster.id(leader);
+    let Some(maintenance) = usual.system.maintenance(&usual.specs) else {
         return Ok(());
     };
     let flight = InFlight::default();
     for task in maintenance.tasks() {
         let started = Instant::now();
-        let done = maintenance.perform(task, &three.specs[usize::from(leader)], &flight);
+        let done = maintenance.perform(task, &usual.specs[usize::from(leader)], &flight);
         let done = done.await.map_err(|error| anyhow!(error));
         done.with_context(|| format!("the task `{task}` failed on {name}"))?;
         passed(started, &format!("the task `{task}` succeeds on {name}"));

@@ -26,7 +26,7 @@ fn check_default_plans(name: SystemName) -> anyhow::Result<()> {
     for seed in 0..SEEDS {
         let options = PlanOptions {
             seed: Some(seed),
-            ..PlanOptions::new(ClusterPlan::new(name, 3))
+            ..PlanOptions::new(ClusterPlan::new(name, facts(name).usual_size()))
         };
         let generated = generate::plan(&options, &Programs::default(), host)?;
         // Check that the plan can be parsed again, because it embeds the store file and a replay must read it.

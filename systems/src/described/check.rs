@@ -8,8 +8,9 @@ use reqwest::header::{HeaderName, HeaderValue};
 
 use super::file::{Can, FORMAT, LeaderQuery, Lookup, Members, NodeQuery, Speaks, StoreFile, Task};
 use super::launch::launch;
-use super::names::{BUILT_IN_NAMES, COPY, NodeText, names};
+use super::names::{BUILT_IN_NAMES, COPY, NodeKeys, NodeText, names};
 use super::text::{Names, fill};
+use crate::facts::CLUSTER_SIZES;
 
 /// Validates a store file. `text` is its source, which is used to find the line of an unknown placeholder.
 pub(super) fn check(file: &StoreFile, text: Option<&str>) -> Result<(), String> {
@@ -59,6 +60,10 @@ fn check_configuration(file: &StoreFile, text: Option<&str>) -> Result<(), Strin
     ensure(
         !file.ports.is_empty() && file.ports.iter().all(|port| is_identifier(port)),
         "`ports` must list the names of a node's ports in lowercase, for example [\"client\"]",
+    )?;
+    ensure(
+        file.nodes.iter().all(|size| CLUSTER_SIZES.contains(size)),
+        "`nodes` must list cluster sizes from 1 to 9, for example [1] for a store without replication",
     )?;
     let is_command = |argv: &Vec<String>| argv.first().is_some_and(|first| !first.is_empty());
     ensure(
@@ -239,11 +244,12 @@ fn check_clients(file: &StoreFile) -> Result<(), String> {
     }
 }
 
-/// Returns `[after-start]` and `rotate`, which have the format of tasks, each with its location in the file.
+/// Returns `[after-start]`, `rotate` and `reencrypt`, which have the format of tasks, each with its location in the file.
 fn hooks(file: &StoreFile) -> impl Iterator<Item = (String, &Task)> {
     [
         ("[after-start]", file.after_start.as_ref()),
         ("`rotate` in [encryption]", file.rotation()),
+        ("`reencrypt` in [encryption]", file.reencryption()),
     ]
     .into_iter()
     .filter_map(|(location, task)| Some((location.to_owned(), task?)))
@@ -328,7 +334,7 @@ fn check_names(file: &StoreFile) -> Result<(), (String, String)> {
         is_member: true,
     });
     let nodes: Vec<_> = nodes.collect();
-    let mut known = match names(file, &nodes, 0, Some(1)) {
+    let mut known = match names(file, &nodes, 0, Some(NodeKeys::FIRST)) {
         Ok(names) => names,
         Err(name) => {
             return Err((
@@ -347,7 +353,8 @@ fn check_names(file: &StoreFile) -> Result<(), (String, String)> {
         (name, all.join(", "))
     };
     for node_index in 0..2 {
-        launch(file, &nodes, node_index, Some(1)).map_err(|name| unknown_in(&known, name))?;
+        launch(file, &nodes, node_index, Some(NodeKeys::FIRST))
+            .map_err(|name| unknown_in(&known, name))?;
     }
     for alone in file.files.values().filter_map(|file| file.alone.as_ref()) {
         fill(alone, &known).map_err(|name| unknown_in(&known, name))?;

@@ -6,6 +6,7 @@ use keyquake_operator::{Release, SupportedSteps};
 use keyquake_workloads::{Capabilities, Protocol};
 
 use super::file::{Can, Changes, Clients, Reads, Speaks, StoreFile};
+use crate::facts::CLUSTER_SIZES;
 use crate::system::own_protocol;
 use crate::{StoreFacts, etcd, nats, resp, vault};
 
@@ -26,6 +27,9 @@ pub(super) fn of(file: &StoreFile, steps: SupportedSteps) -> StoreFacts {
                 .iter()
                 .map(|&one| (one, capabilities(file, one))),
         ),
+        cluster_sizes: Vec::from_iter(
+            CLUSTER_SIZES.filter(|size| file.nodes.is_empty() || file.nodes.contains(size)),
+        ),
         start_timeout: file.start.timeout,
         recovery_bound: file.recovers_within,
         max_backoff: Duration::ZERO,
@@ -42,6 +46,8 @@ pub(super) fn of(file: &StoreFile, steps: SupportedSteps) -> StoreFacts {
         older_variables: file.start.older_env.clone(),
         has_encryption: file.encryption.is_some(),
         always_encrypts: file.encryption.is_some() && file.key_template().is_none(),
+        reveals_keys: file.gets_key() || file.encryption.iter().any(|one| !one.secrets.is_empty()),
+        reports_key_version: file.active_key().is_some(),
         lists_envelopes: file.envelopes().is_some(),
         key_file: file
             .encryption

@@ -31,6 +31,9 @@ pub struct StoreFile {
     pub folder: Option<PathBuf>,
     /// The names of a node's ports.
     pub ports: Vec<String>,
+    /// The supported cluster sizes. An empty list allows all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub nodes: Vec<u16>,
     /// How long operations may keep failing after a fault.
     #[serde(default = "five_seconds", with = "duration_text")]
     pub recovers_within: Duration,
@@ -98,9 +101,18 @@ impl StoreFile {
         self.encryption.as_ref()?.text.as_deref()
     }
 
+    pub(super) fn gets_key(&self) -> bool {
+        self.key_template()
+            .is_some_and(|text| text.contains("{key}"))
+    }
+
     /// Returns the task that rotates the key of a running cluster.
     pub(super) fn rotation(&self) -> Option<&Task> {
         self.encryption.as_ref()?.rotate.as_ref()
+    }
+
+    pub(super) fn reencryption(&self) -> Option<&Task> {
+        self.encryption.as_ref()?.reencrypt.as_ref()
     }
 
     pub(super) fn active_key(&self) -> Option<&ActiveKey> {
@@ -420,6 +432,12 @@ pub struct EncryptedBy {
     /// Rotates the key without a restart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rotate: Option<Task>,
+    /// Rewrites a node's data with its current key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reencrypt: Option<Task>,
+    /// Whether a node can get its first key after it has stored plaintext.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub encrypts_existing_data: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub active_key: Option<ActiveKey>,
     /// The command that lists the ciphertexts in `{copy}`, which is a copy of a node's data directory.

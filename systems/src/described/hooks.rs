@@ -71,7 +71,9 @@ impl Hooks {
                 index + 1
             ));
         }
+        // A node that serves without its key must be noticed.
         if file.after_start.is_some()
+            && self.store.false_secrets.get().is_empty()
             && let Some(pid) = pid
         {
             let error = match progress.after_start.get(&node) {
@@ -145,9 +147,9 @@ impl Hooks {
         let flight = InFlight::default();
         while self.pid(node.index) == Some(pid) {
             let attempt = async {
-                self.store
-                    .run_task(task, node, self.store.names(node)?, &flight)
-                    .await
+                let mut names = self.store.names(node)?;
+                names.extend(self.store.false_secrets.get());
+                self.store.run_task(task, node, names, &flight).await
             };
             let result = attempt.await.map(drop);
             let has_succeeded = result.is_ok();

@@ -36,7 +36,9 @@ impl KeyInspector for FileMaintenance {
     }
 
     fn given_keys(&self, node: &NodeSpec) -> Vec<String> {
-        (1..=self.key_of(node).unwrap_or(0)).map(key_text).collect()
+        (1..=self.keys_of(node).map_or(0, |keys| keys.current))
+            .map(key_text)
+            .collect()
     }
 
     fn secrets(&self) -> Result<Vec<(String, String)>, String> {

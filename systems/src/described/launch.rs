@@ -5,19 +5,18 @@ use std::path::PathBuf;
 use keyquake_cluster::{Launch, LaunchFile};
 
 use super::file::StoreFile;
-use super::names::{NodeText, names};
+use super::names::{NodeKeys, NodeText, names};
 use super::text::fill;
 use crate::environment;
 
-/// Builds the launch configuration for the node at index `index`. `key` is the number of the encryption key that the
-/// node starts with. On failure, returns the unknown placeholder.
+/// Builds the launch configuration for the node at index `index`. On failure, returns the unknown placeholder.
 pub(super) fn launch(
     file: &StoreFile,
     nodes: &[NodeText],
     index: usize,
-    key: Option<u32>,
+    keys: Option<NodeKeys>,
 ) -> Result<Launch, String> {
-    let names = names(file, nodes, index, key)?;
+    let names = names(file, nodes, index, keys)?;
     let is_alone = nodes.iter().filter(|node| node.is_member).count() == 1;
     let expand = |expand: &[String]| -> Result<Vec<String>, String> {
         expand.iter().map(|arg| fill(arg, &names)).collect()

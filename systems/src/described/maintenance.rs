@@ -6,18 +6,19 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use keyquake_cluster::NodeSpec;
-use keyquake_operator::{InFlight, Maintenance, MemberRequests};
+use keyquake_cluster::{Launch, NodeSpec};
+use keyquake_operator::{InFlight, KeyRequests, Maintenance, MemberRequests};
 use tokio::sync::oneshot;
 
 use super::ask::{ask, ask_notifying, number, part};
 use super::command;
 use super::file::{Lookup, StoreFile, Task};
 use super::launch::launch;
-use super::names::{NodeText, key_text, names};
+use super::names::{NodeKeys, NodeText, key_text, names};
 use super::store::Store;
 use super::text::{Names, fill};
 use crate::binaries::Programs;
+use crate::dir;
 
 /// An upper bound on the number of key rotations in a run.
 const KEYS_MAX: u32 = 10_000;
@@ -28,11 +29,11 @@ const ACTIVE_KEY_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum number of characters of a task's response that are kept as evidence.
 const RESPONSE_CHARS_MAX: usize = 200;
 
-/// The placeholders that `[[init]]` has defined so far. Clones share them.
+/// Placeholders that are defined during a run. Clones share them.
 #[derive(Clone, Default)]
-pub(super) struct InitNames(Arc<Mutex<Names>>);
+pub(super) struct SharedNames(Arc<Mutex<Names>>);
 
-impl InitNames {
+impl SharedNames {
     pub fn get(&self) -> Names {
         self.0
             .lock()
@@ -46,6 +47,10 @@ impl InitNames {
             .unwrap_or_else(PoisonError::into_inner)
             .extend(names);
     }
+
+    pub fn set(&self, names: Names) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = names;
+    }
 }
 
 pub(super) struct FileMaintenance {
@@ -54,7 +59,8 @@ pub(super) struct FileMaintenance {
     pub binaries: Programs,
     /// The template values of all nodes, as of the start of the run.
     pub nodes: Vec<NodeText>,
-    pub init_names: InitNames,
+    pub init_names: SharedNames,
+    pub false_secrets: SharedNames,
 }
 
 impl FileMaintenance {
@@ -63,7 +69,7 @@ impl FileMaintenance {
         index.ok_or_else(|| format!("{} is not a node of this cluster", node.id))
     }
 
-    fn program(&self, release: &str) -> Result<PathBuf, String> {
+    pub fn program(&self, release: &str) -> Result<PathBuf, String> {
         self.store
             .program(&self.binaries, release)
             .map_err(|error| error.to_string())
@@ -84,38 +90,68 @@ impl FileMaintenance {
         Ok(names)
     }
 
-    /// Returns the sequence number of the encryption key that a node was started with, or `None` without encryption.
-    pub fn key_of(&self, node: &NodeSpec) -> Option<u32> {
+    /// Returns the keys that a node was started with, or `None` without encryption.
+    pub fn keys_of(&self, node: &NodeSpec) -> Option<NodeKeys> {
         self.file.key_template()?;
-        let launch = &node.launch;
+        let Launch {
+            args,
+            beside,
+            env,
+            files,
+            ..
+        } = &node.launch;
+        let texts = (args.iter().chain(beside.iter().flatten()))
+            .chain(env.iter().map(|(_, value)| value))
+            .chain(files.iter().map(|file| &file.text));
         let has = |key: &u32| {
-            let (key, files) = (key_text(*key), launch.files.iter().map(|file| &file.text));
-            launch
-                .args
-                .iter()
-                .chain(files)
-                .any(|text| text.contains(&key))
+            let key = key_text(*key);
+            texts.clone().any(|text| text.contains(&key))
         };
-        // The launch configuration may also contain the previous key, so take the highest match.
         let first = (1..KEYS_MAX).find(has)?;
-        (first..KEYS_MAX).take_while(has).last()
+        let previous = has(&(first + 1)).then_some(first);
+        Some(NodeKeys {
+            current: first + u32::from(previous.is_some()),
+            previous,
+        })
     }
 
-    /// Returns the node's spec with its arguments and files regenerated for a cluster of `members` (node indexes) and
-    /// for the encryption key with the number `key`.
-    pub fn launched(
+    /// Changes only what depends on the binary or the keys, because a node that joined later has its own arguments.
+    pub fn relaunched(
         &self,
         node: &NodeSpec,
-        members: &[u16],
-        key: Option<u32>,
+        program: PathBuf,
+        keys: Option<NodeKeys>,
     ) -> Result<NodeSpec, String> {
+        let before = self.launch_with(node, self.program(&node.release)?, self.keys_of(node))?;
+        let (after, mut node) = (self.launch_with(node, program, keys)?, node.clone());
+        node.launch.program = after.program;
+        apply_changes(&mut node.launch.args, &before.args, after.args);
+        apply_changes(&mut node.launch.env, &before.env, after.env);
+        apply_changes(&mut node.launch.files, &before.files, after.files);
+        apply_changes(&mut node.launch.beside, &before.beside, after.beside);
+        Ok(node)
+    }
+
+    fn launch_with(
+        &self,
+        node: &NodeSpec,
+        program: PathBuf,
+        keys: Option<NodeKeys>,
+    ) -> Result<Launch, String> {
+        let (index, mut nodes) = (self.node_index(node)?, self.nodes.clone());
+        nodes[index].program = program;
+        launch(self.file, &nodes, index, keys).map_err(unknown)
+    }
+
+    /// Returns the node's spec with its arguments and files regenerated for a cluster of `members` (node indexes).
+    pub fn launched(&self, node: &NodeSpec, members: &[u16]) -> Result<NodeSpec, String> {
         let mut nodes = self.nodes.clone();
         for (position, node) in (0..).zip(&mut nodes) {
             node.is_member = members.contains(&position);
         }
         let index = self.node_index(node)?;
         nodes[index].program = self.program(&node.release)?;
-        let launch = launch(self.file, &nodes, index, key).map_err(unknown)?;
+        let launch = launch(self.file, &nodes, index, self.keys_of(node)).map_err(unknown)?;
         let mut node = node.clone();
         (node.launch.files, node.launch.args) = (launch.files, launch.args);
         Ok(node)
@@ -195,6 +231,14 @@ impl FileMaintenance {
     }
 }
 
+/// Removes all files of a node that is down.
+pub(super) fn wipe(node: &NodeSpec) -> Result<(), String> {
+    for path in [&node.data_dir, &NodeText::of(node).files] {
+        dir::clear(path).map_err(|error| format!("failed to clear {}: {error}", path.display()))?;
+    }
+    Ok(())
+}
+
 /// Formats the error for an unknown placeholder. Validation of the store file should have caught it.
 pub(super) fn unknown(name: String) -> String {
     format!("unknown placeholder {{{name}}}")
@@ -266,40 +310,25 @@ impl Maintenance for FileMaintenance {
     }
 
     fn with_next_key(&self, node: &NodeSpec) -> Result<NodeSpec, String> {
-        let key = self
-            .key_of(node)
+        let keys = self
+            .keys_of(node)
             .ok_or("the node was started without encryption")?;
-        let members: Vec<u16> = (0..)
-            .zip(&self.nodes)
-            .filter(|(_, node)| node.is_member)
-            .map(|(position, _)| position)
-            .collect();
-        self.launched(node, &members, Some(key + 1))
+        let next = NodeKeys {
+            current: keys.current + 1,
+            previous: Some(keys.current),
+        };
+        self.relaunched(node, self.program(&node.release)?, Some(next))
     }
 
     fn with_release(&self, node: &NodeSpec, release: &str) -> Result<NodeSpec, String> {
-        let (index, key) = (self.node_index(node)?, self.key_of(node));
-        let launch_with = |binary: PathBuf| {
-            let mut nodes = self.nodes.clone();
-            nodes[index].program = binary;
-            launch(self.file, &nodes, index, key).map_err(unknown)
-        };
-        let (without, with) = (
-            launch_with(PathBuf::new())?,
-            launch_with(self.program(release)?)?,
-        );
-        if with == without && !self.binaries.images {
+        let (program, keys) = (self.program(release)?, self.keys_of(node));
+        let without = self.launch_with(node, PathBuf::new(), keys)?;
+        if self.launch_with(node, program.clone(), keys)? == without && !self.binaries.images {
             return Err("the store file does not start nodes with {binary}, so every release would run the same \
                         program; use {binary} in the `command` of [start]".to_owned());
         }
-        // Change only what depends on the binary, because a node that joined later has its own arguments.
-        let mut node = node.clone();
+        let mut node = self.relaunched(node, program, keys)?;
         release.clone_into(&mut node.release);
-        node.launch.program = with.program;
-        apply_changes(&mut node.launch.args, &without.args, with.args);
-        apply_changes(&mut node.launch.env, &without.env, with.env);
-        apply_changes(&mut node.launch.files, &without.files, with.files);
-        apply_changes(&mut node.launch.beside, &without.beside, with.beside);
         Ok(node)
     }
 
@@ -336,6 +365,11 @@ impl Maintenance for FileMaintenance {
         self.file.members.as_ref()?;
         Some(self)
     }
+
+    fn keys(&self) -> Option<&dyn KeyRequests> {
+        self.file.encryption.as_ref()?;
+        Some(self)
+    }
 }
 
 #[cfg(test)]
@@ -357,7 +391,7 @@ mod tests {
             },
             data_dir: "/data".into(),
             files: "/files".into(),
-            program: "nats-server".into(),
+            program: std::env::current_exe().unwrap(),
             is_member: true,
         };
         let nodes: Vec<NodeText> = (0..nodes).map(node).collect();
@@ -368,7 +402,7 @@ mod tests {
             data_dir: "/data".into(),
             log_dir: "/logs".into(),
             addresses: nodes[0].addresses.clone(),
-            launch: launch(file, &nodes, 0, key).unwrap(),
+            launch: launch(file, &nodes, 0, key.map(NodeKeys::only)).unwrap(),
         };
         let binaries = Programs {
             by_release: [("unnamed@previous".to_owned(), "/bin/sh".into())].into(),
@@ -380,7 +414,8 @@ mod tests {
                 file,
                 store: *store.unwrap(),
                 binaries,
-                init_names: InitNames::default(),
+                init_names: SharedNames::default(),
+                false_secrets: SharedNames::default(),
                 nodes,
             },
             spec,

@@ -5,10 +5,8 @@ use keyquake_cluster::NodeSpec;
 use keyquake_operator::{InFlight, MemberChange, MemberRequests};
 
 use super::file::{Members, Task};
-use super::maintenance::{FileMaintenance, unknown};
-use super::names::NodeText;
+use super::maintenance::{FileMaintenance, unknown, wipe};
 use super::text::fill;
-use crate::dir;
 
 impl FileMaintenance {
     fn changes(&self) -> Result<&'static Members, String> {
@@ -53,7 +51,7 @@ impl MemberRequests for FileMaintenance {
     }
 
     fn joining(&self, node: &NodeSpec, members: &[u16]) -> Result<NodeSpec, String> {
-        let mut node = self.launched(node, members, self.key_of(node))?;
+        let mut node = self.launched(node, members)?;
         let names = self.names(&node)?;
         let args: Vec<_> = self
             .changes()?
@@ -67,10 +65,6 @@ impl MemberRequests for FileMaintenance {
     }
 
     fn wipe(&self, node: &NodeSpec) -> Result<(), String> {
-        for path in [&node.data_dir, &NodeText::of(node).files] {
-            let cleared = dir::clear(path);
-            cleared.map_err(|error| format!("failed to clear {}: {error}", path.display()))?;
-        }
-        Ok(())
+        wipe(node)
     }
 }

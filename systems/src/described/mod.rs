@@ -12,6 +12,7 @@ mod executed;
 mod facts;
 mod file;
 mod hooks;
+mod key_life;
 mod keys;
 mod launch;
 mod lint;
@@ -44,8 +45,8 @@ use tokio::time::{Instant, sleep_until};
 use self::adapter::{Adapter, AdapterConnect};
 use self::file::{Clients, Speaks, StoreFile};
 use self::hooks::Hooks;
-use self::maintenance::{FileMaintenance, InitNames};
-use self::names::NodeText;
+use self::maintenance::{FileMaintenance, SharedNames};
+use self::names::{NodeKeys, NodeText};
 use self::text::{Names, fill};
 use crate::binaries::Programs;
 use crate::key_inspector::KeyInspector;
@@ -76,7 +77,9 @@ pub(crate) struct DescribedSystem {
     nodes: Mutex<Vec<NodeSpec>>,
     /// The number of initial cluster members. They come first in `nodes`, followed by the spares.
     members: AtomicU16,
-    init_names: InitNames,
+    init_names: SharedNames,
+    /// The false secrets that `[after-start]` uses while a step withholds the key.
+    false_secrets: SharedNames,
     hooks: OnceLock<Arc<Hooks>>,
 }
 
@@ -90,7 +93,8 @@ impl DescribedSystem {
             adapter: OnceLock::new(),
             nodes: Mutex::default(),
             members: AtomicU16::new(u16::MAX),
-            init_names: InitNames::default(),
+            init_names: SharedNames::default(),
+            false_secrets: SharedNames::default(),
             hooks: OnceLock::new(),
         }
     }
@@ -140,6 +144,7 @@ impl DescribedSystem {
             binaries: self.binaries.clone(),
             nodes: self.texts(nodes),
             init_names: self.init_names.clone(),
+            false_secrets: self.false_secrets.clone(),
         }
     }
 
@@ -306,13 +311,16 @@ impl System for DescribedSystem {
         let texts: Vec<NodeText> = texts.collect::<Result<_, SystemError>>()?;
         let spec = |(index, id): (u16, String)| {
             let position = usize::from(index);
-            let mut launch =
-                launch::launch(file, &texts, position, options.encryption.then_some(1)).map_err(
-                    |name| SystemError::StoreFile {
-                        file: file.name.clone(),
-                        reason: format!("unknown placeholder {{{name}}}"),
-                    },
-                )?;
+            let mut launch = launch::launch(
+                file,
+                &texts,
+                position,
+                options.encryption.then_some(NodeKeys::FIRST),
+            )
+            .map_err(|name| SystemError::StoreFile {
+                file: file.name.clone(),
+                reason: format!("unknown placeholder {{{name}}}"),
+            })?;
             launch.env.extend(options.env.iter().cloned());
             Ok(NodeSpec {
                 index,

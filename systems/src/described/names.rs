@@ -29,6 +29,24 @@ pub(super) const BUILT_IN_NAMES: &[&str] = &[
     "previous-key",
 ];
 
+/// The numbers of the keys that a node starts with.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct NodeKeys {
+    pub current: u32,
+    pub previous: Option<u32>,
+}
+
+impl NodeKeys {
+    pub const FIRST: NodeKeys = NodeKeys::only(1);
+
+    pub const fn only(current: u32) -> NodeKeys {
+        NodeKeys {
+            current,
+            previous: None,
+        }
+    }
+}
+
 /// The values of a node that templates in a store file can use.
 #[derive(Clone)]
 pub(super) struct NodeText {
@@ -94,13 +112,13 @@ fn files_of(spec: &NodeSpec) -> PathBuf {
     run.join(FILES).join(&spec.id)
 }
 
-/// Returns all placeholders for the node at index `index`. `key` is the number of the key that the node starts with, or
-/// `None` without encryption. On failure, returns the unknown placeholder.
+/// Returns all placeholders for the node at index `index`. `keys` is `None` without encryption. On
+/// failure, returns the unknown placeholder.
 pub(super) fn names(
     file: &StoreFile,
     nodes: &[NodeText],
     index: usize,
-    key: Option<u32>,
+    keys: Option<NodeKeys>,
 ) -> Result<Names, String> {
     let node = &nodes[index];
     let members = || nodes.iter().filter(|node| node.is_member);
@@ -133,11 +151,10 @@ pub(super) fn names(
         "majority".to_owned(),
         (members().count() / 2 + 1).to_string(),
     );
-    let encryption = match (file.key_template(), key) {
-        (Some(template), Some(number)) => {
+    let encryption = match (file.key_template(), keys) {
+        (Some(template), Some(NodeKeys { current, previous })) => {
             let mut names = names.clone();
-            let previous = number.checked_sub(1).filter(|previous| *previous > 0);
-            names.insert("key".to_owned(), key_text(number));
+            names.insert("key".to_owned(), key_text(current));
             names.insert(
                 "previous-key".to_owned(),
                 previous.map(key_text).unwrap_or_default(),

@@ -20,6 +20,9 @@ pub(super) fn of(name: SystemName) -> StoreFacts {
                 .iter()
                 .map(|&one| (one, capabilities(name, one))),
         ),
+        cluster_sizes: crate::facts::CLUSTER_SIZES.collect(),
+        reveals_keys: true,
+        reports_key_version: true,
         start_timeout: START_TIMEOUT,
         // An election takes 2 to 4 s, and the old leader's 1.7 s lease must expire first.
         recovery_bound: Duration::from_secs(15),

@@ -95,9 +95,10 @@ impl PlanForms {
     /// Returns whether the plan's question is about keys, rotations, cutovers, guards or the KMS. Other plans may use
     /// encryption too, but still have a purpose without it.
     pub fn is_about_encryption(&self) -> bool {
-        use StoreRequirement::{Encryption, KeyFile, OnlineRotation, RotateKey};
+        use StoreRequirement::{Encryption, KeyFile, KeySteps, OnlineRotation, RotateKey};
         let Template { since, needs, .. } = &self.template;
-        let is_about_keys = |need| [Encryption, KeyFile, OnlineRotation, RotateKey].contains(need);
+        let is_about_keys =
+            |need| [Encryption, KeyFile, KeySteps, OnlineRotation, RotateKey].contains(need);
         since.is_some() || self.template.needs_kms || needs.iter().any(is_about_keys)
     }
 
@@ -176,6 +177,8 @@ fn plan(forms: &PlanForms, form: &PlanForm) -> anyhow::Result<Plan> {
             .flat_map(|step| step.cluster.clone()),
     );
     let mut cluster: ClusterPlan = cluster.try_into()?;
+    let wanted_nodes = cluster.nodes;
+    cluster.nodes = store.nearest_size(wanted_nodes);
     let is_encryption_missing = cluster.encryption > highest_encryption(store, stage);
     cluster.encryption = cluster
         .encryption
@@ -188,7 +191,15 @@ fn plan(forms: &PlanForms, form: &PlanForm) -> anyhow::Result<Plan> {
         .map(with_file_system);
     let entries = CATALOGUE.deserialize(Value::from(Vec::from_iter(entries)))?;
     let mut faults = without_optional_steps(entries, store, stage);
-    if !store.reports_leader {
+    if cluster.nodes == 1 && wanted_nodes > 1 {
+        faults.retain(|fault| fault.kind != &TRANSFER);
+        for fault in faults
+            .iter_mut()
+            .filter(|fault| fault.target != Target::All)
+        {
+            fault.target = Target::Nodes(vec![0]);
+        }
+    } else if !store.reports_leader {
         faults.iter_mut().for_each(replace_role);
     }
     let mut time = humantime::parse_duration(&template.time)?;
@@ -225,9 +236,11 @@ fn plan(forms: &PlanForms, form: &PlanForm) -> anyhow::Result<Plan> {
 
     let audits_rotation =
         store.lists_envelopes && template.needs.contains(&StoreRequirement::OnlineRotation);
+    let is_encrypted = cluster.encryption != Encryption::Off
+        || template.needs.contains(&StoreRequirement::KeySteps);
     let is_checked = |id: &&str| match stage {
         Some(_) => !(is_encryption_missing && id.starts_with("ENC-")),
-        None if *id == Invariant::EncPlain.as_str() => cluster.encryption != Encryption::Off,
+        None if *id == Invariant::EncPlain.as_str() => is_encrypted,
         None if audits_rotation && id.starts_with("ENC-") => true,
         // The other disk checks need to parse the store's files.
         None => !id.starts_with("ENC-") && *id != Invariant::Conv.as_str(),
@@ -255,8 +268,12 @@ fn plan(forms: &PlanForms, form: &PlanForm) -> anyhow::Result<Plan> {
         must: None,
     };
     ending::append(&mut plan, template, form);
-    plan.check()?;
-    Ok(plan)
+    match plan.check() {
+        Err(_) if plan.cluster.nodes != wanted_nodes => {
+            bail!(Inapplicable(format!("needs {wanted_nodes} nodes")))
+        }
+        checked => checked.map(|()| plan),
+    }
 }
 
 /// Completes a power loss that names no file system. Btrfs keeps the least unsynced data, and this `draw` discards as

@@ -24,15 +24,16 @@ pub(super) enum StoreRequirement {
     RotateKey,
     OnlineRotation,
     KeyFile,
+    KeySteps,
     Tasks,
 }
 
 impl StoreRequirement {
     pub fn is_met(self, store: &StoreFacts) -> bool {
         match self {
-            Self::Leader => store.reports_leader,
+            Self::Leader => store.reports_leader && store.has_replicas(),
             Self::Transfer => store.transfers_leadership(),
-            Self::Snapshots => store.takes_snapshots,
+            Self::Snapshots => store.takes_snapshots && store.has_replicas(),
             Self::IncomingSnapshotFile => store.raft_log.incoming_snapshot_file.is_some(),
             Self::LogFile => store.raft_log.file.is_some(),
             Self::Members => store
@@ -61,6 +62,7 @@ impl StoreRequirement {
             Self::KeyFile => {
                 store.key_rotation() == Some(KeyRotation::Rolling) && store.key_file.is_some()
             }
+            Self::KeySteps => !store.key_steps().is_empty(),
             Self::Tasks => !store.tasks().is_empty(),
         }
     }
@@ -84,6 +86,7 @@ impl fmt::Display for StoreRequirement {
             Self::RotateKey => "the `rotate-key` step",
             Self::OnlineRotation => "an online `rotate-key` step",
             Self::KeyFile => "a rolling `rotate-key` step with a `key-file`",
+            Self::KeySteps => "a store file with [encryption]",
             Self::Tasks => "maintenance tasks",
         })
     }

@@ -1,7 +1,7 @@
 //! The preconditions of situations.
 
 use keyquake_nemesis::FaultKind;
-use keyquake_operator::Call;
+use keyquake_operator::{Call, KeyStep};
 use keyquake_systems::StoreFacts;
 use keyquake_workloads::{Capabilities, Protocol};
 
@@ -35,6 +35,7 @@ pub enum Need {
     Log,
     MemberChanges,
     Tasks,
+    KeyStep(KeyStep),
     Groups,
     MixedBuilds,
     Protocol(Protocol),
@@ -48,7 +49,7 @@ impl Need {
         match self {
             Need::Fault(kind) => !store.unpromised_faults.contains_key(kind.name),
             Need::Crash | Need::Absence | Need::Isolation | Need::MixedBuilds => true,
-            Need::Replicas => store.reports_leader,
+            Need::Replicas => store.reports_leader && store.has_replicas(),
             Need::Encrypted => store.has_encryption,
             Need::KeyChange(Call::RotateStorage) => store.rotates_keys(),
             Need::KeyChange(_) | Need::Rollout | Need::Lifecycle | Need::Kms => store.has_rollout,
@@ -58,6 +59,7 @@ impl Need {
             Need::Log => store.raft_log.file.is_some(),
             Need::MemberChanges => store.changes_members(),
             Need::Tasks => !store.tasks().is_empty(),
+            Need::KeyStep(step) => store.key_steps().contains(&step),
             Need::Groups => store.has_raft_groups,
             Need::Protocol(protocol) => store.capabilities(protocol) != Capabilities::NONE,
             Need::Transactions => native.transactions,

@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use keyquake_nemesis::{FULL_DISK, KILL, PAUSE, POWER_LOSS};
-use keyquake_operator::Call;
+use keyquake_operator::{Call, KeyStep};
 use keyquake_plan::generate::{self, Aim, TrialKind, kinds};
 use keyquake_workloads::Protocol;
 
@@ -46,6 +46,7 @@ pub static SITUATIONS: LazyLock<Vec<Situation>> = LazyLock::new(|| {
             cutovers,
         ),
         single_rows(),
+        key_life(),
         leader_changes("", "", Protocol::Resp),
         leader_changes("grpc-", " (gRPC)", Protocol::Grpc),
         leader_changes("dynamo-", " (DynamoDB)", Protocol::Dynamo),
@@ -54,6 +55,30 @@ pub static SITUATIONS: LazyLock<Vec<Situation>> = LazyLock::new(|| {
     ];
     parts.into_iter().flatten().collect()
 });
+
+fn key_life() -> Vec<Situation> {
+    let of = |step: KeyStep| {
+        let id = match step {
+            KeyStep::CrashInFirstStart => "crash-in-first-start",
+            KeyStep::Enable => "encryption-enabled-on-data",
+            KeyStep::CrashInStart => "crash-in-start",
+            KeyStep::WrongKey => "wrong-key",
+            KeyStep::NoKey => "no-key",
+            KeyStep::CrashInReencryption => "crash-in-reencryption",
+            KeyStep::DropOldKey => "old-key-dropped",
+        };
+        let counter = cluster(move |events| events.key_steps(step));
+        row(
+            id,
+            step.title(),
+            &[Need::KeyStep(step)],
+            &kinds::KEY_LIFE,
+            counter,
+        )
+        .with_aim(Aim::KeyStep(step))
+    };
+    KeyStep::ALL.map(of).into()
+}
 
 fn single_rows() -> Vec<Situation> {
     vec![

@@ -19,9 +19,12 @@ const EXIT_MARKERS: [(LogLevel, &[&str]); 2] = [
 ];
 
 pub(super) async fn of_node(context: &Context<'_>, node: u16) -> Option<String> {
-    let spec = context.cluster.spec(node).await.ok()?;
+    of_spec(&context.cluster.spec(node).await.ok()?).await
+}
+
+pub(super) async fn of_spec(node: &NodeSpec) -> Option<String> {
     tokio::time::sleep(ARRIVE_WITHIN).await;
-    exit_line(&spec)
+    exit_line(node)
 }
 
 /// Returns the log line that explains why a node's last process exited.

@@ -1,26 +1,35 @@
 //! Operator steps for a store defined by a store file: upgrades, key rotation, membership changes, and the tasks in the
 //! file. The rollout rules do not apply to these stores. Instead, every node must serve requests after every step.
 
+mod crash_points;
+mod crash_sweep;
 mod exit_log;
+mod first_start;
 mod interruption;
 mod key_change;
+mod key_life;
 mod member;
 mod restart;
 mod rotate;
+mod start;
 mod task;
 pub(crate) mod transfer;
+mod wrong_key;
 
 use async_trait::async_trait;
 use keyquake_cluster::NodeSpec;
 use keyquake_nemesis::{Context, Fault, InFlight, PlannedFault, Supervisor};
-use keyquake_rollout::MemberChange;
+use keyquake_rollout::{KekFile, MemberChange};
 
 use self::restart::Change;
 use crate::operator::Releases;
 use crate::request::{Member, Roll};
 use crate::rollout::Rollout;
 
+pub use crash_points::CRASH_POINTS;
 pub use exit_log::{exit_line, find_exit_line, is_go_segfault, log_until};
+pub use first_start::FirstStart;
+pub use key_life::{KeyRequests, KeyStep};
 pub use member::MemberRequests;
 pub use rotate::ROTATE_KEY;
 pub use task::TASK;
@@ -84,6 +93,17 @@ pub trait Maintenance: Send + Sync {
     fn membership(&self) -> Option<&dyn MemberRequests> {
         None
     }
+
+    /// Returns the operations on keys, or `None` if the store does not encrypt.
+    fn keys(&self) -> Option<&dyn KeyRequests> {
+        None
+    }
+}
+
+fn keys_of(store: &dyn Maintenance) -> Result<&dyn KeyRequests, String> {
+    store
+        .keys()
+        .ok_or_else(|| "the store file has no [encryption] section".to_owned())
 }
 
 /// The supervisor that runs the steps of a store defined by a store file.
@@ -94,6 +114,8 @@ pub struct Maintained<'a> {
     pub rollout: &'a Rollout,
     /// Identifies the release that a node is running.
     pub releases: &'a dyn Releases,
+    /// The result of the crashes before the workloads, if the plan has them.
+    pub first_start: Option<&'a FirstStart>,
 }
 
 #[async_trait]
@@ -113,6 +135,16 @@ impl Supervisor for Maintained<'_> {
         flight: Option<&InFlight>,
     ) -> Result<Box<dyn Fault + '_>, String> {
         check_step(planned, Some(&SupportedSteps::of(self.maintenance)))?;
+        if let Some(step) = KeyStep::of(planned) {
+            let keys = keys_of(self.maintenance)?;
+            return Ok(match step {
+                KeyStep::Enable => restart::make(self, Change::FirstKey, nodes),
+                KeyStep::DropOldKey => restart::make(self, Change::WithoutOldKey, nodes),
+                KeyStep::WrongKey => wrong_key::make(keys, self.rollout, KekFile::Foreign, nodes),
+                KeyStep::NoKey => wrong_key::make(keys, self.rollout, KekFile::Absent, nodes),
+                _ => crash_points::make(self, keys, step, &nodes)?,
+            });
+        }
         match planned.kind {
             kind if kind == &TASK => task::make(self.maintenance, planned, nodes, flight),
             kind if kind.name == transfer::NAME => transfer::make(self.maintenance, &nodes),
@@ -139,6 +171,11 @@ pub enum KeyRotation {
     Rolling,
 }
 
+impl KeyRotation {
+    /// What a store file must have for a rotation.
+    pub const NEEDS: &str = "`rotate`, or {previous-key} in `text`, in [encryption]";
+}
+
 /// The steps that a store file defines.
 #[derive(Clone, Debug)]
 pub struct SupportedSteps {
@@ -147,6 +184,7 @@ pub struct SupportedSteps {
     pub has_transfer: bool,
     /// The membership changes that have their own request.
     pub member_changes: Vec<MemberChange>,
+    pub key_steps: Vec<KeyStep>,
 }
 
 impl SupportedSteps {
@@ -166,6 +204,9 @@ impl SupportedSteps {
             tasks: store.tasks().into_iter().map(str::to_owned).collect(),
             has_transfer: store.has_transfer(),
             member_changes: MemberChange::ALL.into_iter().filter(has).collect(),
+            key_steps: (KeyStep::ALL.into_iter())
+                .filter(|step| store.keys().is_some_and(|keys| keys.has(*step)))
+                .collect(),
         }
     }
 
@@ -184,10 +225,16 @@ pub fn check_step(step: &PlannedFault, maintenance: Option<&SupportedSteps>) -> 
     let is_maintenance = [&ROTATE_KEY, &TASK].contains(&kind);
     match maintenance {
         _ if !kind.step => Ok(()),
+        None if kind == &CRASH_POINTS => Err(format!(
+            "the step `{kind}` needs a store file; for this store, use the command `keyquake crash-points`"
+        )),
         None if is_maintenance => Err(format!(
             "`{kind}` is only supported by stores defined by a store file; use `admin` to rotate this store's keys"
         )),
         None => Ok(()),
+        Some(maintenance) if let Some(own) = KeyStep::of(step) => {
+            own.check(step, &maintenance.key_steps)
+        }
         Some(maintenance) if Member::of(step).is_some() => {
             member::check(step, &maintenance.member_changes)
         }
@@ -202,7 +249,7 @@ pub fn check_step(step: &PlannedFault, maintenance: Option<&SupportedSteps>) -> 
         Some(_) if Roll::of(step).is_some() => restart::rolled_release(step).map(drop),
         Some(_) => Err(format!(
             "this store does not support `{kind}`; a store defined by a store file supports `roll`, \
-             `{ROTATE_KEY}`, `{TASK}`, `transfer` and `member`"
+             `{ROTATE_KEY}`, `{TASK}`, `{CRASH_POINTS}`, `transfer` and `member`"
         )),
     }
 }

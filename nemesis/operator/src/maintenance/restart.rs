@@ -1,47 +1,44 @@
-//! The `rotate-key` and `roll` steps, which restart nodes one at a time with the next key or another release. They are
-//! not undone.
+//! The `rotate-key` and `roll` steps, which restart nodes one at a time with other keys or another release. They are not
+//! undone.
 
 use std::convert::Infallible;
 use std::fmt;
 use std::time::Instant;
 
 use async_trait::async_trait;
-use keyquake_invariants::Invariant;
-use keyquake_nemesis::{
-    Context, Fault, HEAL_WITHIN, OutcomeRecord, PlannedFault, ensure_serving, join,
-};
-use keyquake_record::{
-    FaultFacts, KeyChangeCrash, KeyChangeFacts, OutcomeFacts, RotationFacts, StepSubject,
-};
-use keyquake_rollout::Outcome;
+use keyquake_nemesis::{Context, Fault, HEAL_WITHIN, PlannedFault, ensure_serving, join};
+use keyquake_record::{FaultFacts, KeyChangeCrash, KeyChangeFacts, RotationFacts};
+use keyquake_rollout::{KekFile, Outcome};
 
 use super::Maintained;
 use super::interruption::crashes_since;
 use super::key_change::KeyVersions;
 use super::rotate::ROTATE_KEY;
+use super::start::{StartRule, failure};
 use crate::request::Roll;
 
-/// The invariant that a restarted node must serve requests again.
-const RESTART: Invariant = Invariant::RolRestart;
-
-/// Returns the release of a `roll` step, which is all that it can change in a store defined by a store file.
+/// Returns the release of a `roll` step that is no [`KeyStep`](super::KeyStep).
 pub(super) fn rolled_release(step: &PlannedFault) -> Result<String, String> {
     let release = Roll::of(step).and_then(|roll| roll.release);
     release.filter(|_| step.details.len() == 1).ok_or_else(|| {
-        "`roll` takes only `release` if the store is defined by a store file".to_owned()
+        "with a store file, `roll` takes one of `release`, `encryption = \"on\"`, and `kek` (\"own\", \"foreign\" or \"absent\")".to_owned()
     })
 }
 
 /// What a restart changes.
 pub(super) enum Change {
+    FirstKey,
     NextKey,
+    WithoutOldKey,
     Release(String),
 }
 
 impl fmt::Display for Change {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Change::FirstKey => f.write_str("its first key"),
             Change::NextKey => f.write_str("the next key"),
+            Change::WithoutOldKey => f.write_str("only its new key"),
             Change::Release(release) => write!(f, "release {release}"),
         }
     }
@@ -106,9 +103,13 @@ impl RollingRestart<'_> {
         let before = context.cluster.status(node);
         let spec = context.cluster.spec(node).await.map_err(|e| text(&e))?;
         let change = &self.change;
+        let store = self.store.maintenance;
         let next = match change {
-            Change::NextKey => self.store.maintenance.with_next_key(&spec),
-            Change::Release(release) => self.store.maintenance.with_release(&spec, release),
+            Change::NextKey => store.with_next_key(&spec),
+            Change::Release(release) => store.with_release(&spec, release),
+            Change::FirstKey | Change::WithoutOldKey => {
+                super::keys_of(store)?.with_key(&spec, KekFile::Own)
+            }
         }
         .map_err(|error| format!("cannot start {name} with {change}: {error}"))?;
         let start_time = Instant::now();
@@ -144,11 +145,8 @@ impl RollingRestart<'_> {
             ));
         };
         let evidence = format!("{how}, but is not serving requests: {error}");
-        let outcome = match context.cluster.status(node).is_up() {
-            // A node that another fault has isolated may be unable to serve.
-            true if context.is_disturbed() => return Err(evidence),
-            true => Outcome::Halts(None),
-            false => Outcome::Refused(None),
+        let Some(outcome) = failure(context, node) else {
+            return Err(evidence);
         };
         self.record(context, node, &outcome, &evidence).await;
         self.store.rollout.account_for_exits(node);
@@ -157,28 +155,27 @@ impl RollingRestart<'_> {
     }
 
     async fn record(&self, context: &Context<'_>, node: u16, observed: &Outcome, evidence: &str) {
-        let name = context.cluster.id(node);
-        let (subject, because) = match self.change {
+        let (how, because) = match self.change {
+            Change::FirstKey => (
+                "with its first key",
+                "the store file says that the store encrypts existing data",
+            ),
             Change::NextKey => (
-                StepSubject::start_with_next_key(name),
+                "with the next key",
                 "a node must restart with the next key and read data that it encrypted with the previous key",
             ),
+            Change::WithoutOldKey => (
+                "without its old key",
+                "after a rotation and any `reencrypt` request, a node must not need its old key",
+            ),
             Change::Release(_) => (
-                StepSubject::start(name),
+                "",
                 "a node must restart on the data that another release wrote",
             ),
         };
-        let log_line = context.log_line(node).await;
-        context.sink.outcome(OutcomeRecord {
-            fault: context.fault,
-            invariant: RESTART,
-            facts: OutcomeFacts::of(subject, log_line),
-            node: Some(node),
-            expected: vec![Outcome::Serves.to_string()],
-            because: because.to_owned(),
-            observed: observed.to_string(),
-            evidence: evidence.to_owned(),
-        });
+        StartRule::serves(how, because)
+            .record(context, node, observed, evidence)
+            .await;
     }
 
     /// Notes the nodes that exited unexpectedly while other nodes were being restarted. The run reports their exits.
@@ -215,6 +212,18 @@ impl Fault for RollingRestart<'_> {
 
     async fn apply(&mut self, context: &Context<'_>) -> Result<String, String> {
         let store = self.store.maintenance;
+        // Both changes drop the previous key.
+        if let (Some(keys), Change::NextKey | Change::WithoutOldKey) = (store.keys(), &self.change)
+        {
+            for &node in &self.nodes {
+                let spec = context
+                    .cluster
+                    .spec(node)
+                    .await
+                    .map_err(|error| error.to_string())?;
+                keys.reencrypt(&spec).await?;
+            }
+        }
         if matches!(self.change, Change::NextKey) {
             if store.has_active_key() {
                 self.versions = Some(KeyVersions::before(store, context).await?.0);

@@ -23,7 +23,7 @@ use keyquake_nemesis::{
 use keyquake_rollout::{Call, KekFile, Release, Setup, SidecarPath, Switch};
 
 use crate::groups::LeaderKeeper;
-use crate::maintenance::{ROTATE_KEY, TASK, check_step};
+use crate::maintenance::{CRASH_POINTS, ROTATE_KEY, TASK, check_step};
 use crate::operator::{Operator, RaftGroups, Releases};
 use crate::rollout::{Expect, Rollout};
 
@@ -54,6 +54,7 @@ const MAKERS: &[(&FaultKind, Make)] = &[
     (&DESTROY_KEK, kek::destroy),
     (&ROTATE_KEY, refused),
     (&TASK, refused),
+    (&CRASH_POINTS, refused),
 ];
 
 static STEPS: [&FaultKind; MAKERS.len()] = FaultKind::listed(MAKERS);
@@ -222,7 +223,7 @@ mod tests {
         assert_eq!(error, expected);
         assert!(
             names.starts_with("kill, pause,")
-                && names.ends_with("save, rotate-kek, destroy-kek, rotate-key, task")
+                && names.ends_with("save, rotate-kek, destroy-kek, rotate-key, task, crash-points")
         );
     }
 }

@@ -66,6 +66,7 @@ async fn maintained(fixture: &Fixture, key: &'static str, step: PlannedFault) ->
     let rollout = &Rollout::unmodelled(3, 0);
     let supervisor = Maintained {
         releases: &Unseen,
+        first_start: None,
         maintenance,
         rollout,
     };
@@ -176,6 +177,7 @@ pub fn task_interrupted() {
         let fixture = serving(&kind, 3).await;
         let supervisor = Maintained {
             releases: &Unseen,
+            first_start: None,
             maintenance: &NextKey(""),
             rollout: &Rollout::unmodelled(3, 0),
         };
@@ -205,6 +207,7 @@ pub fn fault_follows_finished_task() {
         let fixture = serving(&kind, 3).await;
         let supervisor = Maintained {
             releases: &Unseen,
+            first_start: None,
             maintenance: &NextKey(""),
             rollout: &Rollout::unmodelled(3, 0),
         };

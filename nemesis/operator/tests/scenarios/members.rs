@@ -102,6 +102,7 @@ async fn changed(
     };
     let supervisor = Maintained {
         releases: &Unseen,
+        first_start: None,
         maintenance: &members,
         rollout: &Rollout::unmodelled(3, 0),
     };

@@ -69,6 +69,7 @@ fn rotate(increment: u32, kill: Option<Trigger>) -> Arc<Records> {
         let fixture = serving(&network, 3).await;
         let supervisor = Maintained {
             releases: &Unseen,
+            first_start: None,
             maintenance: &Keyring {
                 version: AtomicU32::new(1),
                 increment,

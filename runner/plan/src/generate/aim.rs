@@ -1,7 +1,7 @@
 //! Selects among the events that one kind of trial can cause.
 
 use keyquake_nemesis::FaultKind;
-use keyquake_operator::Call;
+use keyquake_operator::{Call, KeyStep};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Aim {
@@ -10,6 +10,7 @@ pub enum Aim {
     MissedKey,
     /// A node misses a membership change.
     MissedMember,
+    KeyStep(KeyStep),
 }
 
 /// A crash during a key change.

@@ -6,7 +6,8 @@ use std::time::Duration;
 use anyhow::ensure;
 use keyquake_nemesis::{PlannedFault, SeededRng, Target};
 use keyquake_operator::{
-    KeyRotation, MEMBER, Member, MemberChange, ROTATE_KEY, Roll, SupportedSteps, TASK, planned,
+    KeyRotation, KeyStep, MEMBER, Member, MemberChange, ROTATE_KEY, Roll, SupportedSteps, TASK,
+    planned,
 };
 use toml::Table;
 
@@ -29,6 +30,8 @@ pub struct MaintenanceSteps {
     spare: Option<u16>,
     replaces: bool,
     tasks: Vec<String>,
+    /// Whether the nodes can be started with a wrong key, which is the step of a store that has no other.
+    takes_wrong_key: bool,
     /// The step that rotates the key, if the cluster has one.
     pub rotation: Option<PlannedFault>,
 }
@@ -57,10 +60,15 @@ impl MaintenanceSteps {
             // With only two members, removing one would leave no majority.
             replaces: can_remove && cluster.nodes > 2,
             tasks: store.tasks.clone(),
+            takes_wrong_key: cluster.encryption != Encryption::Off
+                && store.key_steps.contains(&KeyStep::WrongKey),
             rotation: has_keys.then(|| PlannedFault::held(0, 0, &ROTATE_KEY, rotated)),
         };
         ensure!(
-            can_remove || has_keys || !maintenance_steps.tasks.is_empty(),
+            can_remove
+                || has_keys
+                || maintenance_steps.takes_wrong_key
+                || !maintenance_steps.tasks.is_empty(),
             "{} has no operator steps, because its store file has neither [tasks] nor [members]; remove \
              `{OPERATOR}` from --faults",
             cluster.system
@@ -136,6 +144,9 @@ impl MaintenanceSteps {
         }
         steps.extend(self.tasks(node));
         steps.extend(self.rolling_rotation());
+        if steps.is_empty() && self.takes_wrong_key {
+            steps.push(KeyStep::WrongKey.entry(node));
+        }
         let chosen = steps.swap_remove(rng.below(steps.len() as u64) as usize);
         *is_added ^= self.spare.is_some() && chosen.target.named() == [self.nodes];
         chosen

@@ -41,6 +41,7 @@ pub use self::length::plan;
 pub use self::light::LIGHT_DIVISOR;
 pub use self::long_fault::is_cut_short;
 pub use self::options::{HostCapabilities, PlanOptions};
+pub use self::scenario::gaps as scenario_gaps;
 pub use self::state::FULL_SPEED;
 
 /// Generates the plan for a seed, for a caller that compares the plans of many seeds.
@@ -68,14 +69,19 @@ pub fn candidate_plan(
     )
 }
 
-/// Returns the plan of a built-in scenario.
-pub fn scenario_plan(scenario: &Scenario, options: &PlanOptions) -> anyhow::Result<Plan> {
+/// Returns the plan of a built-in scenario. `has_disks` is [`HostCapabilities::power`].
+pub fn scenario_plan(
+    scenario: &Scenario,
+    options: &PlanOptions,
+    has_disks: bool,
+) -> anyhow::Result<Plan> {
     let seed = options.seed_or_random();
     scenario::plan(
         scenario,
         seed,
         list("--bug", &options.cluster.bugs)?,
         options,
+        has_disks,
     )
 }
 

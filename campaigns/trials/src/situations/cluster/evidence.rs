@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use keyquake_nemesis::FaultKind;
-use keyquake_operator::{Call, MEMBER, Outcome, ROTATE_KEY};
+use keyquake_operator::{Call, KeyStep, MEMBER, Outcome, ROTATE_KEY};
 use keyquake_plan::{ClusterPlan, Plan};
 use keyquake_record::{
     EvidenceIndex, FaultInterval, KeyChangeFacts, NodeProcess, NodeStart, RecordedRun, StepOutcome,
@@ -21,6 +21,8 @@ pub(super) const POLL_LAG_NS: u64 = SECOND / 10;
 
 pub(super) struct Evidence {
     pub cluster: ClusterPlan,
+    /// What each entry of a store file's plan does to the key.
+    pub key_steps: Vec<Option<KeyStep>>,
     pub setup: InitialSetup,
     pub timeline: Timeline,
     pub index: EvidenceIndex,
@@ -78,6 +80,11 @@ impl Evidence {
         }
         Evidence {
             cluster: plan.cluster.clone(),
+            key_steps: plan
+                .faults
+                .iter()
+                .map(|entry| plan.key_step(entry))
+                .collect(),
             setup,
             timeline: run.timeline.clone(),
             acknowledged: Acknowledged::read(plan, run),

@@ -14,7 +14,7 @@ mod steps;
 use std::cmp::Ordering;
 
 use keyquake_nemesis::FaultKind;
-use keyquake_operator::Call;
+use keyquake_operator::{Call, KeyStep};
 use keyquake_plan::Plan;
 use keyquake_record::RecordedRun;
 use keyquake_results::RunDir;
@@ -135,6 +135,12 @@ impl ClusterEvents {
     /// Counts the accepted membership changes that started a node after a write had been acknowledged, if it served.
     pub fn joined_members(&self) -> SituationCount {
         tally(steps::joins(&self.0))
+    }
+
+    /// Counts the steps of a key's life that followed an acknowledged write, except in a first start. A crash must have
+    /// hit a file operation. They are `unrecovered` if a start had a wrong outcome.
+    pub fn key_steps(&self, step: KeyStep) -> SituationCount {
+        tally(steps::key_steps(&self.0, step))
     }
 
     fn installs(&self, is_counted: impl Fn(&Install<'_>) -> bool) -> SituationCount {

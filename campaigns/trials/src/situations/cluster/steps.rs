@@ -2,7 +2,7 @@
 
 use keyquake_invariants::Invariant;
 use keyquake_nemesis::{FAULTS, FaultStep};
-use keyquake_operator::{MEMBER, Outcome, SPLIT};
+use keyquake_operator::{KeyStep, MEMBER, Outcome, SPLIT};
 use keyquake_record::{FaultInterval, StepOutcome, SubjectKind};
 
 use super::evidence::{Evidence, Recovery, is_rotation};
@@ -64,4 +64,21 @@ pub(super) fn joins(evidence: &Evidence) -> impl Iterator<Item = Recovery> {
         // In some stores, a learner does not serve until it is promoted.
         .filter(|start| start.was_ready || start.has_failed)
         .map(|start| evidence.recovery(start))
+}
+
+pub(super) fn key_steps(evidence: &Evidence, wanted: KeyStep) -> impl Iterator<Item = Recovery> {
+    let steps = evidence.timeline.faults.values().filter(move |step| {
+        evidence.key_steps.get(step.position as usize) == Some(&Some(wanted))
+            && step.was_effective()
+            && wanted.is_crash() != step.facts.crash_points.is_empty()
+            && (wanted == KeyStep::CrashInFirstStart
+                || evidence.acknowledged.has_write(0..step.start_ns()))
+    });
+    steps.map(|step| {
+        let mut outcomes = evidence.timeline.outcomes.iter();
+        match outcomes.any(|one| one.event.fault == step.position && one.is_violation()) {
+            true => Recovery::Failed,
+            false => Recovery::Served,
+        }
+    })
 }

@@ -12,6 +12,7 @@ mod failover;
 mod group_faults;
 mod group_steps;
 mod guards;
+mod key_life;
 mod key_restarts;
 mod lag;
 mod lifecycle;
@@ -43,6 +44,7 @@ pub use self::failover::FAILOVER;
 pub use self::group_faults::GROUP_FAULTS;
 pub use self::group_steps::GROUP_STEPS;
 pub use self::guards::GUARDS;
+pub use self::key_life::KEY_LIFE;
 pub use self::key_restarts::KEY_RESTARTS;
 pub use self::lag::LAG;
 pub use self::lifecycle::LIFECYCLE;
@@ -90,4 +92,5 @@ pub static KINDS: &[&TrialKind] = &[
     &MISSED_CHANGES,
     &TORN_WRITES,
     &WATCHERS,
+    &KEY_LIFE,
 ];

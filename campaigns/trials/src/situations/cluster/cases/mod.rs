@@ -4,7 +4,7 @@ mod run;
 
 use keyquake_cluster::node_name;
 use keyquake_nemesis::{FaultKind, FaultStep, KILL, KMS_DENIED, POWER_LOSS};
-use keyquake_operator::{ADMIN, MEMBER, ROLL, ROTATE_KEY, SPLIT};
+use keyquake_operator::{ADMIN, KeyStep, MEMBER, ROLL, ROTATE_KEY, SPLIT};
 use keyquake_record::{
     FaultFacts, KeyChangeCrash, KeyChangeFacts, MembershipFacts, NodeProcess, OutcomeFacts,
     ProbeLog, StepSubject,
@@ -24,10 +24,17 @@ const INSTALLED: &str = "storage.raft: Installed remote snapshot";
 type Case = (&'static str, ClusterEvents, ClusterEvents);
 
 pub fn cases() -> Vec<Case> {
-    [crashes(), restarts(), snapshots(), mixed(), steps()]
-        .into_iter()
-        .flatten()
-        .collect()
+    [
+        crashes(),
+        restarts(),
+        snapshots(),
+        mixed(),
+        steps(),
+        key_life(),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
 }
 
 /// Builds two runs that differ in one value, of which the first reaches the situation.
@@ -318,6 +325,35 @@ fn refuse_start(run: &mut Run, expected: &str) {
     run.fail(4, 1);
     let facts = OutcomeFacts::of(StepSubject::start("n2"), None);
     run.outcome(4, Some(1), facts, [expected, "refused ErrKEKMismatch"]);
+}
+
+/// A near miss has no data yet, or no crash.
+fn key_life() -> Vec<Case> {
+    let ids = [
+        "crash-in-first-start",
+        "encryption-enabled-on-data",
+        "crash-in-start",
+        "wrong-key",
+        "no-key",
+        "crash-in-reencryption",
+        "old-key-dropped",
+    ];
+    let case = |(id, step): (_, KeyStep)| {
+        pair(id, DESCRIBED, [true, false], |run, is_hit| {
+            run.write(if is_hit || step.is_crash() { 2 } else { 9 });
+            let crash_points =
+                Vec::from_iter((is_hit && step.is_crash()).then(|| "key created".to_owned()));
+            run.key_step(
+                [3, 5],
+                step,
+                FaultFacts {
+                    crash_points,
+                    ..FaultFacts::default()
+                },
+            );
+        })
+    };
+    ids.into_iter().zip(KeyStep::ALL).map(case).collect()
 }
 
 fn steps() -> Vec<Case> {

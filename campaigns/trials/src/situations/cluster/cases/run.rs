@@ -7,6 +7,7 @@ use elle_rs::history::{
 };
 use keyquake_cluster::node_name;
 use keyquake_nemesis::{FaultKind, KILL};
+use keyquake_operator::KeyStep;
 use keyquake_plan::Plan;
 use keyquake_record::{
     Collection, EventFacts, EvidenceIndex, Facts, FaultFacts, LeaderChange, NodeCopy, NodeStart,
@@ -151,6 +152,12 @@ impl Run {
         self.fault(period, kind, node, facts);
         self.process(node).until_ns = Some(period[0] * SECOND + 1);
         self.start(period[1], node);
+    }
+
+    pub fn key_step(&mut self, period: [u64; 2], step: KeyStep, facts: FaultFacts) {
+        let entry = step.entry(0);
+        self.fault(period, entry.kind, 0, facts);
+        self.plan.faults.push(entry);
     }
 
     pub fn kill(&mut self, period: [u64; 2], node: u16) {
