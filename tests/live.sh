@@ -116,8 +116,8 @@ chmod 1777 "$TMPDIR"
 
 has cargo-nextest || install_nextest
 need etcd etcd-server 'test(etcd)'
-need nats-server nats-server 'test(/nats::|nats_python/) - binary(live-failures)'
-need redis-server redis-server 'test(/^stores::.*redis_|^failures::.*redis::/)'
+need nats-server nats-server 'test(nats::) - binary(live-failures)'
+need redis-server redis-server 'test(/^(stores|key_life)::.*redis_|^failures::.*redis::/)'
 need python3 python3 'test(python) | test(your-store.md)'
 need git git 'test(/^ci_templates::/)'
 need mkfs.ext4 e2fsprogs 'test(ext4)'

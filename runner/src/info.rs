@@ -78,7 +78,10 @@ pub fn binaries(
         let path = match given.of(&spec.release) {
             // In Docker, the image was built from this binary.
             Some(ImageSource::Program(path)) => std::path::absolute(path)?,
-            None if !in_image => spec.launch.program.clone(),
+            // The command may start with another program, such as a shell.
+            None if !in_image => {
+                (plan.cluster.system.on_path()?).unwrap_or_else(|| spec.launch.program.clone())
+            }
             _ => continue,
         };
         let releases = binaries.entry(path).or_default();

@@ -34,7 +34,8 @@ pub fn spellings(plan: &Plan, all: &[NodeSpec], programs: &Programs) -> Spelling
     let older = keyquake_systems::facts(plan.cluster.system).older_variables;
     let mut spellings = Spellings::new();
     for spec in all {
-        let default = ImageSource::Program(spec.launch.program.clone());
+        let on_path = plan.cluster.system.on_path().ok().flatten();
+        let default = ImageSource::Program(on_path.unwrap_or_else(|| spec.launch.program.clone()));
         let source = programs.of(&spec.release).unwrap_or(&default);
         spellings.entry(spec.release.clone()).or_insert_with(|| {
             let set = spec

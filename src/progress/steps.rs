@@ -156,6 +156,11 @@ impl StepLines {
         if let Some(switch) = roll.flags.encryption.or(roll.flags.flag) {
             changes.push(format!("encryption flag {switch}"));
         }
+        changes.extend(
+            roll.flags
+                .kek
+                .map(|key| format!("restart with kek = {key}")),
+        );
         if changes.is_empty() {
             return format!("{}: rolling restart", node_name(node));
         }
@@ -173,10 +178,11 @@ impl StepLines {
         match seen.node {
             Some(node) if seen.has_stopped() || !seen.is_expected => {
                 let release = self.releases.get(usize::from(node))?;
-                Some(format!(
-                    "{} on {release} {verb} ({qualifier})",
-                    node_name(node)
-                ))
+                let on = match release.eq_ignore_ascii_case(keyquake_operator::UNNAMED_RELEASE) {
+                    true => String::new(),
+                    false => format!(" on {release}"),
+                };
+                Some(format!("{}{on} {verb} ({qualifier})", node_name(node)))
             }
             None if !seen.is_expected => Some(format!("unexpected outcome: {verb}")),
             _ => None,

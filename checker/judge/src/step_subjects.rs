@@ -25,6 +25,8 @@ pub(crate) fn exercises(outcome: &StepOutcome, earlier: &[StepOutcome]) -> bool 
         && matches!(expected.first(), Some(Outcome::Refused(_)))
         && !expected.iter().any(is_success);
     match Invariant::parse(&outcome.event.invariant) {
+        // Without its key, a node of a store file may also stay up and respond with errors.
+        Some(I::RolRefuse) if *expected == [Outcome::Refused(None), Outcome::Halts(None)] => true,
         Some(
             I::RolGate
             | I::RolInert

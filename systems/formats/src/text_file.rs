@@ -10,7 +10,8 @@ use tempfile::NamedTempFile;
 /// The size limit of a configuration file. Parsing TOML can take 25 times as much memory as the text.
 const BYTES_MAX: usize = 8 << 20;
 
-/// Reads a configuration file and strips its byte-order mark. Fails if the file exceeds the size limit.
+/// Reads a configuration file without its byte-order mark, and with Unix line ends, because its strings may be scripts.
+/// Fails if the file exceeds the size limit.
 pub fn read(path: &Path) -> io::Result<String> {
     // Limit the read instead of checking the file's size, because a pipe has none.
     let mut bytes = Vec::new();
@@ -29,7 +30,7 @@ pub fn read(path: &Path) -> io::Result<String> {
         [0xfe, 0xff, text @ ..] => String::from_utf16be(text).ok(),
         [0xef, 0xbb, 0xbf, text @ ..] | text => String::from_utf8(text.to_vec()).ok(),
     };
-    text.ok_or_else(|| {
+    text.map(|text| text.replace("\r\n", "\n")).ok_or_else(|| {
         io::Error::new(
             ErrorKind::InvalidData,
             "the file is not valid UTF-8 or UTF-16 text",

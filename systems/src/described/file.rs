@@ -185,7 +185,8 @@ impl VariantPromises {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Start {
-    /// The default binary: a name to look up in `PATH`, or a path relative to the file.
+    /// The default binary: a name to look up in `PATH`, or a path relative to the file. If empty, the user must give one.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub program: String,
     pub command: Vec<String>,
     /// Arguments that are appended to the command of every node except the first.

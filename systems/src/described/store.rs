@@ -147,6 +147,12 @@ impl Store {
         let program = &self.0.start.program;
         let path = match find_on_path(program) {
             Some(path) => path,
+            None if program.is_empty() => {
+                return Err(SystemError::StoreFile {
+                    file: self.name().to_owned(),
+                    reason: "[start] has no `program`; add it, or pass --binary PATH".to_owned(),
+                });
+            }
             None if program.contains('/') => executable::check_mode(Path::new(program))?,
             None => {
                 return Err(SystemError::NotOnPath {

@@ -1,8 +1,11 @@
-"""Runs nats-server with a data key that a keyring file wraps with the user's key. BUG selects a mistake.
+"""A proxy that encrypts the values of a Redis server. A keyring file wraps its data key with the
+user's key. BUG selects a mistake.
 
-keyring.py start|reencrypt DATA_DIR KEY:PREVIOUS_KEY [SERVER ARGUMENT...]
+keyring.py start DATA_DIR KEY:PREVIOUS_KEY IP PORT SERVER_PORT
+keyring.py reencrypt DATA_DIR ""
 """
 
+import asyncio
 import hashlib
 import json
 import os
@@ -10,7 +13,8 @@ import sys
 from pathlib import Path
 
 BUG = "SELECTED"
-action, data, keys, *server = sys.argv[1:]
+MAGIC = b"\0sealed"
+action, data, keys, *address = sys.argv[1:]
 key, _, previous = keys.partition(":")
 ring = Path(data, "keyring")
 
@@ -19,8 +23,8 @@ def digest(text):
     return hashlib.sha256(text.encode()).digest()
 
 
-def mask(secret, user_key):
-    return bytes(a ^ b for a, b in zip(secret, digest("mask" + user_key), strict=True))
+def mask(text, seed):
+    return bytes(a ^ b for a, b in zip(text, hashlib.shake_256(seed).digest(len(text))))
 
 
 def save(wrapped, is_atomic):
@@ -32,7 +36,7 @@ def save(wrapped, is_atomic):
 
 
 def wrap(secret, *user_keys):
-    return {digest(one).hex(): mask(secret, one).hex() for one in user_keys if one}
+    return {digest(one).hex(): mask(secret, one.encode()).hex() for one in user_keys if one}
 
 
 def unlock():
@@ -42,7 +46,7 @@ def unlock():
             sys.exit("error: the data is encrypted, but no key is given")
         return None
     if not ring.exists():
-        if BUG == "stays-plain" and Path(data, "jetstream").exists():
+        if BUG == "stays-plain" and Path(data, "appendonlydir").exists():
             return None
         save(wrap(os.urandom(32), key), BUG != "first-write-in-place")
     wrapped = json.loads(ring.read_text())
@@ -52,7 +56,7 @@ def unlock():
             sys.exit("error: no given key opens the keyring")
         ring.unlink()
         return unlock()
-    secret = mask(bytes.fromhex(wrapped[digest(known).hex()]), known)
+    secret = mask(bytes.fromhex(wrapped[digest(known).hex()]), known.encode())
     if BUG == "ignores-new-key":
         return secret
     if known != key or BUG == "start-writes-in-place":
@@ -60,9 +64,49 @@ def unlock():
     return secret
 
 
+async def read(stream):
+    """Returns a list for an array, bytes for a bulk string, and a string for any other line."""
+    line = (await stream.readuntil(b"\r\n")).decode()
+    if line[0] == "*":
+        return [await read(stream) for _ in range(int(line[1:]))]
+    if line[0] == "$" and int(line[1:]) >= 0:
+        return (await stream.readexactly(int(line[1:]) + 2))[:-2]
+    return line
+
+
+def encode(item):
+    if isinstance(item, list):
+        return b"*%d\r\n" % len(item) + b"".join(map(encode, item))
+    return item.encode() if isinstance(item, str) else b"$%d\r\n%s\r\n" % (len(item), item)
+
+
+async def forward(requests, client):
+    try:
+        responses, server = await asyncio.open_connection(address[0], address[2])
+        while True:
+            request = await read(requests)
+            if secret and request[0].upper() == b"SET":
+                nonce = os.urandom(8)
+                request[2] = MAGIC + nonce + mask(MAGIC + request[2], secret + nonce)
+            server.write(encode(request))
+            response = await read(responses)
+            if secret and isinstance(response, bytes) and response.startswith(MAGIC):
+                sealed = response.removeprefix(MAGIC)
+                text = mask(sealed[8:], secret + sealed[:8])
+                is_intact = text.startswith(MAGIC)
+                response = text.removeprefix(MAGIC) if is_intact else "-ERR cannot decrypt\r\n"
+            client.write(encode(response))
+    except (OSError, EOFError):
+        client.close()
+
+
+async def serve():
+    await (await asyncio.start_server(forward, address[0], address[1])).serve_forever()
+
+
 if action == "reencrypt":
     # The latest key is the first.
     save(dict(list(json.loads(ring.read_text()).items())[:1]), BUG != "reencrypts-in-place")
 else:
     secret = unlock()
-    os.execvpe(server[0], server, os.environ | {"JS_KEY": f'"{secret.hex() if secret else ""}"'})
+    asyncio.run(serve())

@@ -1,10 +1,10 @@
-//! The `rotation` scenario on a real `nats-server`, whose key a script manages with one mistake at a time.
+//! The `rotation` scenario on a real Redis, behind an encrypting proxy that makes one mistake at a time.
 
 use keyquake_test_support::{CommandOutput, Scene, require_binary};
 
 /// Returns the path of the store file.
 fn store(scene: &Scene, bug: &str) -> String {
-    require_binary("nats-server");
+    require_binary("redis-server");
     require_binary("python3");
     let script = scene.file(
         "keyring.py",
@@ -42,7 +42,7 @@ fn assert_violated(bug: &str, invariant: &str, explanation: &str) {
 }
 
 #[test]
-fn nats_python_store_check_lists_the_checks_of_a_single_node() {
+fn redis_python_store_check_lists_the_checks_of_a_single_node() {
     let scene = Scene::new();
     let output = scene.run(&["store", "check", &store(&scene, "none")]);
     assert_eq!(output.code, 0);
@@ -55,7 +55,7 @@ fn nats_python_store_check_lists_the_checks_of_a_single_node() {
 }
 
 #[test]
-fn nats_python_unrelated_nodes_are_no_cluster() {
+fn redis_python_unrelated_nodes_are_no_cluster() {
     let scene = Scene::new();
     let path = store(&scene, "none");
     let text = std::fs::read_to_string(&path).expect("the file exists");
@@ -72,14 +72,14 @@ mod fuse_disk {
     use super::*;
 
     #[test]
-    fn nats_python_correct_keyring_is_valid() {
+    fn redis_python_correct_keyring_is_valid() {
         let output = rotation("none");
         assert_eq!(output.code, 0);
         assert!(!output.stderr.contains("not tested"), "{}", output.stderr);
     }
 
     #[test]
-    fn nats_python_wrong_key_replaces_the_keyring() {
+    fn redis_python_wrong_key_replaces_the_keyring() {
         assert_violated(
             "replaces-keyring",
             "ROL-RESTART",
@@ -88,12 +88,12 @@ mod fuse_disk {
     }
 
     #[test]
-    fn nats_python_new_key_is_ignored() {
+    fn redis_python_new_key_is_ignored() {
         assert_violated("ignores-new-key", "ROL-RESTART", "without its old key");
     }
 
     #[test]
-    fn nats_python_first_key_is_written_in_place() {
+    fn redis_python_first_key_is_written_in_place() {
         assert_violated(
             "first-write-in-place",
             "ROL-RESTART",
@@ -105,17 +105,17 @@ mod fuse_disk {
         use super::*;
 
         #[test]
-        fn nats_python_node_serves_without_its_key() {
+        fn redis_python_node_serves_without_its_key() {
             assert_violated("starts-without-key", "ROL-REFUSE", "without its key");
         }
 
         #[test]
-        fn nats_python_existing_data_keeps_encryption_off() {
+        fn redis_python_existing_data_keeps_encryption_off() {
             assert_violated("stays-plain", "ENC-PLAIN", "canary-in-the-clear");
         }
 
         #[test]
-        fn nats_python_start_rewrites_the_keyring_in_place() {
+        fn redis_python_start_rewrites_the_keyring_in_place() {
             assert_violated(
                 "start-writes-in-place",
                 "ROL-RESTART",
@@ -124,7 +124,7 @@ mod fuse_disk {
         }
 
         #[test]
-        fn nats_python_reencryption_rewrites_the_keyring_in_place() {
+        fn redis_python_reencryption_rewrites_the_keyring_in_place() {
             assert_violated(
                 "reencrypts-in-place",
                 "ROL-RESTART",

@@ -12,7 +12,7 @@ use toml::Table;
 use super::Maintained;
 use super::crash_sweep::CrashSweep;
 use super::key_life::{KeyRequests, KeyStep};
-use super::start::{StartRule, observe};
+use super::start::{StartRule, observe, require_serving};
 
 const GRACE: Duration = Duration::from_secs(5);
 const BECAUSE: &str = "a node must start after a crash at any file operation";
@@ -158,10 +158,15 @@ impl Fault for CrashPoints<'_> {
     }
 
     async fn apply(&mut self, context: &Context<'_>) -> Result<String, String> {
+        if self.step == KeyStep::CrashInFirstStart {
+            return self.report_first_start(context);
+        }
         let (rollout, node) = (self.supervisor.rollout, self.node);
+        let served = require_serving(context, &[node], self.store.recovery_bound()).await;
+        self.has_failed = served.is_err();
+        served?;
         let _exit_guard = rollout.exit_checks([node]);
         let (how, (outcome, what)) = match self.step {
-            KeyStep::CrashInFirstStart => return self.report_first_start(context),
             KeyStep::CrashInStart => (
                 "after a crash in its start",
                 self.crash_starts(context).await?,

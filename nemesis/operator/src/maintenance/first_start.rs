@@ -47,8 +47,7 @@ impl FirstStart {
                 ready = health.wait_ready(node, Instant::now() + timeout) => (Outcome::Halts(None), ready.err()?),
                 exit = cluster.wait_exit(node) => (Outcome::Refused(None), exit.map_or_else(text, |exit| format!("it {exit}"))),
             };
-            let has_exited = outcome == Outcome::Refused(None);
-            let log_line = of_spec(&own).await.filter(|_| has_exited);
+            let log_line = of_spec(&own).await;
             Some(FailedStart {
                 outcome,
                 error,

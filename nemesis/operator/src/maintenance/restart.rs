@@ -14,7 +14,7 @@ use super::Maintained;
 use super::interruption::crashes_since;
 use super::key_change::KeyVersions;
 use super::rotate::ROTATE_KEY;
-use super::start::{StartRule, failure};
+use super::start::{StartRule, failure, require_serving};
 use crate::request::Roll;
 
 /// Returns the release of a `roll` step that is no [`KeyStep`](super::KeyStep).
@@ -212,6 +212,11 @@ impl Fault for RollingRestart<'_> {
 
     async fn apply(&mut self, context: &Context<'_>) -> Result<String, String> {
         let store = self.store.maintenance;
+        if let (Some(keys), Change::FirstKey | Change::WithoutOldKey) = (store.keys(), &self.change)
+        {
+            let served = require_serving(context, &self.nodes, keys.recovery_bound()).await;
+            served.inspect_err(|_| self.lost.clone_from(&self.nodes))?;
+        }
         // Both changes drop the previous key.
         if let (Some(keys), Change::NextKey | Change::WithoutOldKey) = (store.keys(), &self.change)
         {

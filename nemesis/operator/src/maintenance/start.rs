@@ -1,6 +1,6 @@
 //! Observes and records the start of a node of a store file.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use keyquake_invariants::Invariant;
 use keyquake_nemesis::{Context, OutcomeRecord};
@@ -59,6 +59,22 @@ impl<'a> StartRule<'a> {
             evidence: evidence.to_owned(),
         }
     }
+}
+
+/// Fails unless these nodes serve, because a step must not be blamed for an earlier failure.
+pub(super) async fn require_serving(
+    context: &Context<'_>,
+    nodes: &[u16],
+    within: Duration,
+) -> Result<(), String> {
+    let deadline = Instant::now() + within;
+    for &node in nodes {
+        let name = context.cluster.id(node);
+        let served = context.serves(node, deadline).await;
+        served
+            .map_err(|error| format!("{name} was not serving requests before the step: {error}"))?;
+    }
+    Ok(())
 }
 
 /// Waits until a node that has been started serves or exits. Returns the outcome, and a phrase that describes it.

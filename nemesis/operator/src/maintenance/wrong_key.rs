@@ -11,7 +11,7 @@ use keyquake_rollout::{KekFile, Outcome};
 
 use super::first_start::start_all;
 use super::key_life::KeyRequests;
-use super::start::{StartRule, observe};
+use super::start::{StartRule, observe, require_serving};
 use crate::rollout::Rollout;
 
 const GRACE: Duration = Duration::from_secs(5);
@@ -125,6 +125,7 @@ impl Fault for WrongKey<'_> {
     }
 
     async fn apply(&mut self, context: &Context<'_>) -> Result<String, String> {
+        require_serving(context, &self.nodes, self.store.recovery_bound()).await?;
         let specs = try_join_all(self.nodes.iter().map(|node| context.cluster.spec(*node))).await;
         let specs = specs.map_err(|error| error.to_string())?;
         let wrong = specs.iter().map(|spec| self.store.with_key(spec, self.key));
