@@ -242,6 +242,12 @@ impl LeaderFinder for RunningCluster {
 
 #[async_trait]
 impl Health for RunningCluster {
+    async fn rewrite_probe(&self, deadline: Instant) -> Result<(), String> {
+        let members = self.specs.iter().filter(|spec| !self.rollout.is_outside(spec.index));
+        let leader = self.system.serving(&Vec::from_iter(members.cloned()), deadline.into()).await;
+        leader.map(drop).map_err(|error| error.to_string())
+    }
+
     async fn wait_ready(&self, node: u16, deadline: Instant) -> Result<(), String> {
         let Some(spec) = self.specs.get(usize::from(node)) else {
             return Err(format!("there is no node at position {node}"));

@@ -96,6 +96,11 @@ pub trait Health: Send + Sync {
     /// Waits until the node serves requests. If `deadline` passes first, returns an error that describes why the node
     /// is not serving.
     async fn wait_ready(&self, node: u16, deadline: Instant) -> Result<(), String>;
+
+    /// Rewrites the value that [`Self::wait_ready`] reads, so that it is encrypted with the current key.
+    async fn rewrite_probe(&self, _deadline: Instant) -> Result<(), String> {
+        Ok(())
+    }
 }
 
 /// Everything that a running fault needs: the cluster, the leader and health checks, and the sink for its records.

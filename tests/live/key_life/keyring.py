@@ -13,6 +13,7 @@ import sys
 from pathlib import Path
 
 BUG = "SELECTED"
+LOCKED = b"no key"
 MAGIC = b"\0sealed"
 action, data, keys, *address = sys.argv[1:]
 key, _, previous = keys.partition(":")
@@ -52,6 +53,8 @@ def unlock():
     wrapped = json.loads(ring.read_text())
     known = next((one for one in (key, previous) if digest(one).hex() in wrapped), None)
     if known is None:
+        if BUG == "responds-with-errors":
+            return LOCKED
         if BUG != "replaces-keyring":
             sys.exit("error: no given key opens the keyring")
         ring.unlink()
@@ -85,6 +88,9 @@ async def forward(requests, client):
         responses, server = await asyncio.open_connection(address[0], address[2])
         while True:
             request = await read(requests)
+            if secret == LOCKED and request[0].upper() == b"SET":
+                client.write(b"-ERR locked\r\n")
+                continue
             if secret and request[0].upper() == b"SET":
                 nonce = os.urandom(8)
                 request[2] = MAGIC + nonce + mask(MAGIC + request[2], secret + nonce)

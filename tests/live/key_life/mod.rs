@@ -105,6 +105,11 @@ mod fuse_disk {
         use super::*;
 
         #[test]
+        fn redis_python_errors_are_as_good_as_a_refusal() {
+            assert_eq!(rotation("responds-with-errors").code, 0);
+        }
+
+        #[test]
         fn redis_python_node_serves_without_its_key() {
             assert_violated("starts-without-key", "ROL-REFUSE", "without its key");
         }
