@@ -243,8 +243,14 @@ impl LeaderFinder for RunningCluster {
 #[async_trait]
 impl Health for RunningCluster {
     async fn rewrite_probe(&self, deadline: Instant) -> Result<(), String> {
-        let members = self.specs.iter().filter(|spec| !self.rollout.is_outside(spec.index));
-        let leader = self.system.serving(&Vec::from_iter(members.cloned()), deadline.into()).await;
+        let members = self
+            .specs
+            .iter()
+            .filter(|spec| !self.rollout.is_outside(spec.index));
+        let leader = self
+            .system
+            .serving(&Vec::from_iter(members.cloned()), deadline.into())
+            .await;
         leader.map(drop).map_err(|error| error.to_string())
     }
 

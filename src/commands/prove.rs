@@ -35,6 +35,10 @@ pub fn prove(args: &ReplayArgs) -> Result<Done, Failure> {
     let results = &args.repeat.results.root;
     let read = || anyhow::Ok((reproducers(args)?, ResultsLedger::read(results)?));
     let ((id, plans), ledger) = without_threads(read)?.map_err(input)?;
+    // A pinned plan may have the ID of an earlier release.
+    let id = ledger
+        .find(&id)
+        .map_or(id, |mut found| found.swap_remove(0).id);
     let cluster = &plans[0].cluster;
     let builds = GateBuilds {
         candidate: args

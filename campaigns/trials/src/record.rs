@@ -224,9 +224,9 @@ impl TrialRecord {
         current.or_else(|| all.find(|one| one.has_id(id)))
     }
 
-    /// Like [`Self::find`], for experiments that must not take one bug for another.
+    /// Like [`Self::find`], for experiments. An earlier ID may be a general one, which another bug still has.
     pub fn find_same(&self, id: &str) -> Option<&FindingOccurrence> {
-        self.all_occurrences().find(|one| one.is_same_bug(id))
+        self.all_occurrences().find(|one| one.has_current_id(id))
     }
 
     /// Returns the reason for a missing verdict.

@@ -17,13 +17,6 @@ impl FindingOccurrence {
         self.names().any(|name| name.id().eq_ignore_ascii_case(id))
     }
 
-    /// Like [`Self::has_id`], except for the general ID that the store's error has narrowed. Other bugs still have that.
-    pub fn is_same_bug(&self, id: &str) -> bool {
-        let mut general = self.earlier.catch_alls.iter();
-        self.has_current_id(id)
-            || self.has_id(id) && general.all(|name| !name.id().eq_ignore_ascii_case(id))
-    }
-
     /// Returns the defect's current signature, followed by its signatures in earlier versions.
     pub fn names(&self) -> impl Iterator<Item = &Signature> {
         let ids = &self.earlier;

@@ -127,7 +127,10 @@ impl Fault for WrongKey<'_> {
     async fn apply(&mut self, context: &Context<'_>) -> Result<String, String> {
         require_serving(context, &self.nodes, self.store.recovery_bound()).await?;
         // A correct node may still return a value from before its first key.
-        context.health.rewrite_probe(Instant::now() + HEAL_WITHIN).await?;
+        context
+            .health
+            .rewrite_probe(Instant::now() + HEAL_WITHIN)
+            .await?;
         let specs = try_join_all(self.nodes.iter().map(|node| context.cluster.spec(*node))).await;
         let specs = specs.map_err(|error| error.to_string())?;
         let wrong = specs.iter().map(|spec| self.store.with_key(spec, self.key));
