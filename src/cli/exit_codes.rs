@@ -29,6 +29,7 @@ fn exit_codes(command: &str) -> String {
             "1 the result is not what the plan expects; ",
             "3 too few trials to decide; ",
         ],
+        "store" => ["success", "1 the store file does not work; ", ""],
         "admin" => ["success", "1 rejected; ", ""],
         _ => ["success", "", ""],
     };

@@ -164,7 +164,7 @@ pub enum Command {
     Verify(VerifyArgs),
     /// Audit encryption, keys and replicas on a cluster's disks
     Audit(AuditArgs),
-    /// List the findings of all stored runs, starting with what has changed
+    /// List the findings of all stored runs
     Findings(FindingsArgs),
     /// Measure how often a finding reproduces, or prove its fix
     Replay(ReplayArgs),

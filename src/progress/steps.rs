@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use keyquake_cluster::node_name;
 use keyquake_nemesis::{KILL, PlannedFault, Target, Trigger};
-use keyquake_operator::{Call, CallRequest, Outcome, Roll, TRANSFER};
+use keyquake_operator::{Call, CallRequest, Outcome, Roll, TRANSFER, UNNAMED_RELEASE};
 use keyquake_plan::Plan;
 use keyquake_runner::{StepChange, StepEvent};
 
@@ -178,11 +178,16 @@ impl StepLines {
         match seen.node {
             Some(node) if seen.has_stopped() || !seen.is_expected => {
                 let release = self.releases.get(usize::from(node))?;
-                let on = match release.eq_ignore_ascii_case(keyquake_operator::UNNAMED_RELEASE) {
-                    true => String::new(),
-                    false => format!(" on {release}"),
-                };
-                Some(format!("{}{on} {verb} ({qualifier})", node_name(node)))
+                let name = node_name(node);
+                Some(match &seen.outcome {
+                    _ if !release.eq_ignore_ascii_case(UNNAMED_RELEASE) => {
+                        format!("{name} on {release} {verb} ({qualifier})")
+                    }
+                    Outcome::Halts(None) => {
+                        format!("{name} keeps running, but does not serve ({qualifier})")
+                    }
+                    _ => format!("{name} {verb} ({qualifier})"),
+                })
             }
             None if !seen.is_expected => Some(format!("unexpected outcome: {verb}")),
             _ => None,

@@ -128,7 +128,16 @@ pub(crate) fn check(run: &Run<'_>, expectations: &Expectations) -> Option<Invari
             findings,
         ),
     };
-    Some(verdict.exercised_by(exercised).skipping(&started.skips))
+    let mut verdict = verdict.exercised_by(exercised).skipping(&started.skips);
+    let cut_short = timeline
+        .faults
+        .values()
+        .filter(|step| step.facts.has_untested_points);
+    verdict.unchecked.extend(cut_short.map(|step| {
+        let (number, crashes) = (fault_number(step.position), step.facts.crash_points.len());
+        format!("the later file operations of step {number} (it stopped after {crashes} crashes)")
+    }));
+    Some(verdict)
 }
 
 /// Checks whether CPU starvation can explain a failed heal. That is the case if no process exited with an error since

@@ -30,6 +30,9 @@ pub struct FaultFacts {
     /// The file operations at which a `crash-points` step killed its node.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub crash_points: Vec<String>,
+    /// Whether that step stopped at its limit of crashes.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_untested_points: bool,
     /// The result of a step that was meant to rotate a key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rotation: Option<RotationFacts>,

@@ -103,6 +103,8 @@ impl Timeline {
             (fault.facts.cuts, fault.facts.held_at) = (facts.cuts, facts.held_at);
             fault.facts.impaired = facts.impaired;
             fault.facts.membership = facts.membership;
+            fault.facts.crash_points = facts.crash_points;
+            fault.facts.has_untested_points = facts.has_untested_points;
             fault.facts.torn_files = facts.torn_files;
         }
         fault.facts.key_change = facts.key_change.or(fault.facts.key_change.take());

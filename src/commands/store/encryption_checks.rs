@@ -24,7 +24,11 @@ pub(super) fn print(store: &StoreFacts) {
             listing,
             "`envelopes = [\"COMMAND\", \"{copy}\"]` in [encryption]",
         ),
-        ("Key rotation", store.rotates_keys(), KeyRotation::NEEDS),
+        (
+            "Old data is readable after a rotation",
+            store.rotates_keys(),
+            KeyRotation::NEEDS,
+        ),
         (
             "The key version never decreases",
             version,

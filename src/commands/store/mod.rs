@@ -87,10 +87,16 @@ fn check(args: &StoreCheckArgs) -> Result<Done, Failure> {
         println!("✗ {}", with_causes(&error));
         return Ok(Done::Refused);
     }
-    encryption_checks::print(&facts(name));
+    let store = facts(name);
+    encryption_checks::print(&store);
     println!(
-        "\nThe store file works. Run the store under faults with `keyquake run --system {}`",
-        args.store
+        "\nThe store file works. Run the store under faults with `keyquake run --system {}{}`",
+        args.store,
+        if store.has_encryption {
+            " --scenario rotation"
+        } else {
+            ""
+        }
     );
     Ok(Done::Fine)
 }

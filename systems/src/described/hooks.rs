@@ -73,7 +73,7 @@ impl Hooks {
         }
         // A node that serves without its key must be noticed.
         if file.after_start.is_some()
-            && self.store.false_secrets.get().is_empty()
+            && self.store.false_secrets.get().is_none()
             && let Some(pid) = pid
         {
             let error = match progress.after_start.get(&node) {
@@ -148,7 +148,7 @@ impl Hooks {
         while self.pid(node.index) == Some(pid) {
             let attempt = async {
                 let mut names = self.store.names(node)?;
-                names.extend(self.store.false_secrets.get());
+                names.extend(self.store.false_secrets.get().unwrap_or_default());
                 self.store.run_task(task, node, names, &flight).await
             };
             let result = attempt.await.map(drop);

@@ -9,9 +9,6 @@ use keyquake_operator::{InFlight, KekFile, KeyRequests, KeyStep, Maintenance};
 use super::maintenance::{FileMaintenance, wipe};
 use super::names::NodeKeys;
 
-/// The number of a key that no run reaches by rotations.
-const FOREIGN_KEY: u32 = u32::MAX;
-
 impl FileMaintenance {
     /// Returns the names of the secrets with which `[after-start]` unlocks a node.
     fn unlock_secrets(&self) -> impl Iterator<Item = &String> {
@@ -65,14 +62,11 @@ impl KeyRequests for FileMaintenance {
         if !self.file.gets_key() {
             return Ok(node.clone());
         }
-        let keys = match key {
-            KekFile::Own => Some(
-                self.keys_of(node)
-                    .map_or(NodeKeys::FIRST, |keys| NodeKeys::only(keys.current)),
-            ),
-            KekFile::Absent => None,
-            _ => Some(NodeKeys::only(FOREIGN_KEY)),
-        };
+        let own = NodeKeys::only(self.keys_of(node).map_or(1, |keys| keys.current));
+        let keys = (key != KekFile::Absent).then_some(NodeKeys {
+            is_foreign: key != KekFile::Own,
+            ..own
+        });
         self.relaunched(node, self.program(&node.release)?, keys)
     }
 
@@ -80,13 +74,13 @@ impl KeyRequests for FileMaintenance {
         let defined = self.init_names.get();
         let secrets = self.unlock_secrets().filter_map(|name| {
             let value = match key {
-                KekFile::Own => return None,
                 KekFile::Absent => String::new(),
                 _ => falsified(defined.get(name).or(self.file.values.get(name))?),
             };
             Some((name.clone(), value))
         });
-        self.false_secrets.set(secrets.collect());
+        self.false_secrets
+            .set((key != KekFile::Own).then(|| secrets.collect()));
     }
 
     async fn reencrypt(&self, node: &NodeSpec) -> Result<(), String> {

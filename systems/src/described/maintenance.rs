@@ -29,11 +29,11 @@ const ACTIVE_KEY_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum number of characters of a task's response that are kept as evidence.
 const RESPONSE_CHARS_MAX: usize = 200;
 
-/// Placeholders that are defined during a run. Clones share them.
+/// The placeholders that `[[init]]` has defined so far. Clones share them.
 #[derive(Clone, Default)]
-pub(super) struct SharedNames(Arc<Mutex<Names>>);
+pub(super) struct InitNames(Arc<Mutex<Names>>);
 
-impl SharedNames {
+impl InitNames {
     pub fn get(&self) -> Names {
         self.0
             .lock()
@@ -47,8 +47,21 @@ impl SharedNames {
             .unwrap_or_else(PoisonError::into_inner)
             .extend(names);
     }
+}
 
-    pub fn set(&self, names: Names) {
+/// The secrets that `[after-start]` uses while a step withholds the key, and otherwise `None`. Clones share them.
+#[derive(Clone, Default)]
+pub(super) struct FalseSecrets(Arc<Mutex<Option<Names>>>);
+
+impl FalseSecrets {
+    pub fn get(&self) -> Option<Names> {
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+    }
+
+    pub fn set(&self, names: Option<Names>) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = names;
     }
 }
@@ -59,8 +72,8 @@ pub(super) struct FileMaintenance {
     pub binaries: Programs,
     /// The template values of all nodes, as of the start of the run.
     pub nodes: Vec<NodeText>,
-    pub init_names: SharedNames,
-    pub false_secrets: SharedNames,
+    pub init_names: InitNames,
+    pub false_secrets: FalseSecrets,
 }
 
 impl FileMaintenance {
@@ -112,6 +125,7 @@ impl FileMaintenance {
         Some(NodeKeys {
             current: first + u32::from(previous.is_some()),
             previous,
+            is_foreign: false,
         })
     }
 
@@ -316,6 +330,7 @@ impl Maintenance for FileMaintenance {
         let next = NodeKeys {
             current: keys.current + 1,
             previous: Some(keys.current),
+            is_foreign: false,
         };
         self.relaunched(node, self.program(&node.release)?, Some(next))
     }
@@ -414,8 +429,8 @@ mod tests {
                 file,
                 store: *store.unwrap(),
                 binaries,
-                init_names: SharedNames::default(),
-                false_secrets: SharedNames::default(),
+                init_names: InitNames::default(),
+                false_secrets: FalseSecrets::default(),
                 nodes,
             },
             spec,

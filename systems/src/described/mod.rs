@@ -45,7 +45,7 @@ use tokio::time::{Instant, sleep_until};
 use self::adapter::{Adapter, AdapterConnect};
 use self::file::{Clients, Speaks, StoreFile};
 use self::hooks::Hooks;
-use self::maintenance::{FileMaintenance, SharedNames};
+use self::maintenance::{FalseSecrets, FileMaintenance, InitNames};
 use self::names::{NodeKeys, NodeText};
 use self::text::{Names, fill};
 use crate::binaries::Programs;
@@ -77,9 +77,8 @@ pub(crate) struct DescribedSystem {
     nodes: Mutex<Vec<NodeSpec>>,
     /// The number of initial cluster members. They come first in `nodes`, followed by the spares.
     members: AtomicU16,
-    init_names: SharedNames,
-    /// The false secrets that `[after-start]` uses while a step withholds the key.
-    false_secrets: SharedNames,
+    init_names: InitNames,
+    false_secrets: FalseSecrets,
     hooks: OnceLock<Arc<Hooks>>,
 }
 
@@ -93,8 +92,8 @@ impl DescribedSystem {
             adapter: OnceLock::new(),
             nodes: Mutex::default(),
             members: AtomicU16::new(u16::MAX),
-            init_names: SharedNames::default(),
-            false_secrets: SharedNames::default(),
+            init_names: InitNames::default(),
+            false_secrets: FalseSecrets::default(),
             hooks: OnceLock::new(),
         }
     }
@@ -187,7 +186,15 @@ impl DescribedSystem {
                     .await
                     .map(drop)
             } else {
-                client.invoke(&action).await.map(drop)
+                match client.invoke(&action).await {
+                    // A new client may take an error for an empty store. The workloads' clients can tell them apart.
+                    Completion::Ok(Action::Read { value: None, .. })
+                        if self.false_secrets.get().is_some() =>
+                    {
+                        return Err(Rejected("no-data").with("it does not return a stored value"));
+                    }
+                    other => other.map(drop),
+                }
             };
             match completion {
                 Completion::Ok(()) | Completion::Corrupt { .. } => Ok(()),

@@ -29,11 +29,16 @@ pub(super) const BUILT_IN_NAMES: &[&str] = &[
     "previous-key",
 ];
 
+/// The number of a key that no run reaches by rotations.
+const FOREIGN_KEY: u32 = u32::MAX;
+
 /// The numbers of the keys that a node starts with.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct NodeKeys {
     pub current: u32,
     pub previous: Option<u32>,
+    /// Whether the current key has other bytes than its number stands for.
+    pub is_foreign: bool,
 }
 
 impl NodeKeys {
@@ -43,6 +48,7 @@ impl NodeKeys {
         NodeKeys {
             current,
             previous: None,
+            is_foreign: false,
         }
     }
 }
@@ -152,9 +158,27 @@ pub(super) fn names(
         (members().count() / 2 + 1).to_string(),
     );
     let encryption = match (file.key_template(), keys) {
-        (Some(template), Some(NodeKeys { current, previous })) => {
+        (
+            Some(template),
+            Some(NodeKeys {
+                current,
+                previous,
+                is_foreign,
+            }),
+        ) => {
             let mut names = names.clone();
-            names.insert("key".to_owned(), key_text(current));
+            names.insert(
+                "key".to_owned(),
+                key_text(if is_foreign { FOREIGN_KEY } else { current }),
+            );
+            for (name, number) in [
+                ("key-number", Some(current)),
+                ("previous-key-number", previous),
+            ] {
+                names
+                    .entry(name.to_owned())
+                    .or_insert(number.map(|number| number.to_string()).unwrap_or_default());
+            }
             names.insert(
                 "previous-key".to_owned(),
                 previous.map(key_text).unwrap_or_default(),

@@ -100,6 +100,8 @@ fn situations() -> String {
         );
         let names = if names.len() == stores.len() {
             "all".to_owned()
+        } else if names.is_empty() {
+            "other store files".to_owned()
         } else {
             names.join(", ")
         };

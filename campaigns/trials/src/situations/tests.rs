@@ -28,11 +28,19 @@ fn each_situation_counts_only_if_it_happened() {
 
 #[test]
 fn each_situation_has_its_own_id_and_a_kind_that_its_stores_run() {
+    // No built-in store has `reencrypt`.
+    let file = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../tests/live/key_life/store.toml"
+    );
+    let reencrypting: SystemName = file.parse().unwrap();
     let mut ids = BTreeSet::new();
     for situation in SITUATIONS.iter() {
         let id = &situation.id;
         assert!(ids.insert(id), "{id}");
-        let stores = SystemName::all().map(keyquake_systems::facts);
+        let stores = SystemName::all()
+            .chain([reencrypting])
+            .map(keyquake_systems::facts);
         let shares = stores
             .filter(|store| situation.applies_to(store))
             .map(|store| (situation.kind.share)(&store));

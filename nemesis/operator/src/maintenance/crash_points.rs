@@ -11,6 +11,7 @@ use toml::Table;
 
 use super::Maintained;
 use super::crash_sweep::CrashSweep;
+use super::exit_log::of_node;
 use super::key_life::{KeyRequests, KeyStep};
 use super::start::{StartRule, observe, require_serving};
 
@@ -153,6 +154,7 @@ impl Fault for CrashPoints<'_> {
     fn facts(&self) -> FaultFacts {
         FaultFacts {
             crash_points: self.sweep.crashes.clone(),
+            has_untested_points: self.sweep.is_cut_short(),
             ..FaultFacts::default()
         }
     }
@@ -181,10 +183,16 @@ impl Fault for CrashPoints<'_> {
             context.cluster.id(node),
             self.sweep.describe()
         );
-        StartRule::serves(how, BECAUSE)
-            .record(context, node, &outcome, &evidence)
-            .await;
         self.has_failed = outcome != Outcome::Serves;
+        // The first errors of a process that keeps running usually concern the crashes that it has recovered from.
+        let log_line = match self.has_failed {
+            true => of_node(context, node).await,
+            false => None,
+        };
+        let rule = StartRule::serves(how, BECAUSE);
+        context
+            .sink
+            .outcome(rule.outcome(context, node, &outcome, &evidence, log_line));
         if self.has_failed {
             rollout.account_for_exits(node);
         }

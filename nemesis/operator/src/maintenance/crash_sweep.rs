@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use keyquake_cluster::{Cluster, HeldStep, StepPattern};
 
 /// The limit on the crashes. A store may give its temporary files ever new names.
-const CRASHES_MAX: usize = 16;
+const CRASHES_MAX: usize = 32;
 
 #[derive(Clone, Default)]
 pub(super) struct CrashSweep {
     /// The operations at which the node was killed.
     pub crashes: Vec<String>,
-    /// The same without their digits, so that numbered files count once.
+    /// The same without their numbers, so that numbered and temporary files count once.
     tried: BTreeSet<String>,
 }
 
@@ -45,10 +45,7 @@ impl CrashSweep {
             let operation = operation
                 .ok_or("a file trigger of another entry watches this node")?
                 .to_string();
-            if self
-                .tried
-                .insert(operation.replace(|ch: char| ch.is_ascii_digit(), ""))
-            {
+            if self.tried.insert(without_numbers(&operation)) {
                 cluster
                     .kill(node)
                     .await
@@ -62,16 +59,40 @@ impl CrashSweep {
         Ok(Some(work.await))
     }
 
+    pub fn is_cut_short(&self) -> bool {
+        self.crashes.len() == CRASHES_MAX
+    }
+
     /// Returns a phrase such as "was killed at `key created`, `key synced`".
     pub fn describe(&self) -> String {
-        let limit = match self.crashes.len() {
-            0 => return "made no file operation".to_owned(),
-            CRASHES_MAX => " (the limit; later operations were not tested)",
-            _ => "",
-        };
-        format!(
-            "was killed at `{}`{limit}",
-            self.crashes.join("`, then at `")
-        )
+        if self.crashes.is_empty() {
+            return "made no file operation".to_owned();
+        }
+        format!("was killed at `{}`", self.crashes.join("`, then at `"))
+    }
+}
+
+/// Removes each decimal or hexadecimal number.
+fn without_numbers(text: &str) -> String {
+    let runs = text
+        .as_bytes()
+        .chunk_by(|one, next| one.is_ascii_hexdigit() == next.is_ascii_hexdigit());
+    let words = runs.filter(|run| !run.iter().any(u8::is_ascii_digit));
+    String::from_utf8_lossy(&words.flatten().copied().collect::<Vec<_>>()).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::without_numbers;
+
+    #[test]
+    fn temporary_names_count_once() {
+        let [one, other, table] = [
+            "#sql-49ce-1a.frm created",
+            "#sql-4ada-2b.frm created",
+            "#sql-4ada-2b.ibd created",
+        ]
+        .map(without_numbers);
+        assert!(one == other && other != table);
     }
 }

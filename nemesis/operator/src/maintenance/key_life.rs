@@ -8,10 +8,6 @@ use keyquake_nemesis::{PlannedFault, Target};
 use keyquake_rollout::KekFile;
 use toml::Table;
 
-use super::crash_points::CRASH_POINTS;
-use crate::request::planned;
-use crate::steps::ROLL;
-
 /// The operations on a node's key that a store file allows.
 #[async_trait]
 pub trait KeyRequests: Send + Sync {
@@ -60,13 +56,16 @@ impl KeyStep {
     /// Returns the step of an entry in the plan of a store file.
     pub fn of(entry: &PlannedFault) -> Option<KeyStep> {
         KeyStep::ALL.into_iter().find(|step| {
-            let own = step.entry(0);
-            own.kind == entry.kind && own.details == entry.details
+            let kind = if step.is_crash() {
+                "crash-points"
+            } else {
+                "roll"
+            };
+            entry.kind.name == kind && entry.details == step.details()
         })
     }
 
-    /// Returns the entry of a plan. Only the crashes have a single target, which is `node`.
-    pub fn entry(self, node: u16) -> PlannedFault {
+    pub(crate) fn details(self) -> Table {
         let (field, value) = match self {
             Self::CrashInFirstStart => ("during", "first-start"),
             Self::CrashInStart => ("during", "start"),
@@ -76,11 +75,7 @@ impl KeyStep {
             Self::NoKey => ("kek", "absent"),
             Self::DropOldKey => ("kek", "own"),
         };
-        let details = Table::from_iter([(field.to_owned(), value.into())]);
-        match self.is_crash() {
-            true => planned(0, &CRASH_POINTS, Target::Nodes(vec![node]), &details),
-            false => planned(0, &ROLL, Target::All, &details),
-        }
+        Table::from_iter([(field.to_owned(), value.into())])
     }
 
     pub fn is_crash(self) -> bool {
@@ -119,7 +114,7 @@ impl KeyStep {
     pub fn needs(self) -> &'static str {
         match self {
             Self::CrashInFirstStart => {
-                "[encryption], and no [[init]], which a crash could leave half done"
+                "encryption without [[init]], because a crash could leave that half done"
             }
             Self::Enable => "`encrypts-existing-data = true` and {key} in `text`, in [encryption]",
             Self::CrashInStart => "[encryption]",

@@ -212,14 +212,13 @@ impl Fault for RollingRestart<'_> {
 
     async fn apply(&mut self, context: &Context<'_>) -> Result<String, String> {
         let store = self.store.maintenance;
-        if let (Some(keys), Change::FirstKey | Change::WithoutOldKey) = (store.keys(), &self.change)
+        if let Some(keys) = store
+            .keys()
+            .filter(|_| !matches!(self.change, Change::Release(_)))
         {
             let served = require_serving(context, &self.nodes, keys.recovery_bound()).await;
             served.inspect_err(|_| self.lost.clone_from(&self.nodes))?;
-        }
-        // Both changes drop the previous key.
-        if let (Some(keys), Change::NextKey | Change::WithoutOldKey) = (store.keys(), &self.change)
-        {
+            // The restart drops any previous key.
             for &node in &self.nodes {
                 let spec = context
                     .cluster

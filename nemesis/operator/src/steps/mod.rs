@@ -18,13 +18,14 @@ mod transfer;
 
 use keyquake_cluster::NodeSpec;
 use keyquake_nemesis::{
-    CallKind, Catalogue, Context, Fault, FaultKind, Field, InFlight, PlannedFault,
+    CallKind, Catalogue, Context, Fault, FaultKind, Field, InFlight, PlannedFault, Target,
 };
 use keyquake_rollout::{Call, KekFile, Release, Setup, SidecarPath, Switch};
 
 use crate::groups::LeaderKeeper;
-use crate::maintenance::{CRASH_POINTS, ROTATE_KEY, TASK, check_step};
+use crate::maintenance::{CRASH_POINTS, KeyStep, ROTATE_KEY, TASK, check_step};
 use crate::operator::{Operator, RaftGroups, Releases};
+use crate::request::planned;
 use crate::rollout::{Expect, Rollout};
 
 pub use admin::ADMIN;
@@ -56,6 +57,16 @@ const MAKERS: &[(&FaultKind, Make)] = &[
     (&TASK, refused),
     (&CRASH_POINTS, refused),
 ];
+
+impl KeyStep {
+    /// Returns the entry of a plan. Only the crashes have a single target, which is `node`.
+    pub fn entry(self, node: u16) -> PlannedFault {
+        match self.is_crash() {
+            true => planned(0, &CRASH_POINTS, Target::Nodes(vec![node]), &self.details()),
+            false => planned(0, &ROLL, Target::All, &self.details()),
+        }
+    }
+}
 
 static STEPS: [&FaultKind; MAKERS.len()] = FaultKind::listed(MAKERS);
 
