@@ -9,6 +9,7 @@ use serde::Deserialize;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum StoreRequirement {
+    Replicas,
     Leader,
     Transfer,
     Snapshots,
@@ -31,6 +32,7 @@ pub(super) enum StoreRequirement {
 impl StoreRequirement {
     pub fn is_met(self, store: &StoreFacts) -> bool {
         match self {
+            Self::Replicas => store.has_replicas(),
             Self::Leader => store.reports_leader && store.has_replicas(),
             Self::Transfer => store.transfers_leadership(),
             Self::Snapshots => store.takes_snapshots && store.has_replicas(),
@@ -71,6 +73,7 @@ impl StoreRequirement {
 impl fmt::Display for StoreRequirement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(match self {
+            Self::Replicas => "replicas",
             Self::Leader => "a leader query",
             Self::Transfer => "leadership transfers",
             Self::Snapshots => "a snapshot interval",
