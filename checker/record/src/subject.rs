@@ -43,10 +43,6 @@ impl StepSubject {
         Self { kind, key }
     }
 
-    pub fn start_with_next_key(node: &str) -> Self {
-        Self::start(&format!("{node} with the next key"))
-    }
-
     /// Refers to the cluster's keys after a request that must not change them.
     pub fn keys_after(request: impl Display, is_repeated: bool) -> Self {
         let outcome = if is_repeated {

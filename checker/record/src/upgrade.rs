@@ -249,7 +249,7 @@ mod tests {
         let subjects = [
             StepSubject::call("rotate-raft", "rotate-raft twice", Some("n2")),
             StepSubject::start("n2"),
-            StepSubject::start_with_next_key("n2"),
+            StepSubject::start("n2 with the next key"),
             StepSubject::keys_after("bootstrap", true),
             StepSubject::keys_after("bootstrap", false),
             StepSubject::disk_after_start("n2"),

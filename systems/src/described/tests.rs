@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use keyquake_cluster::{NetworkKind, NodeSpec};
+use keyquake_operator::KekFile;
 
 use super::store::Store;
 use crate::{Programs, System, SystemName, SystemOptions, system, system_of};
@@ -262,4 +263,55 @@ fn rejects_invalid_transfers_and_snapshot_settings() {
         let error = parse(&format!("{STORE}{section}")).unwrap_err();
         assert!(error.contains(expected), "{error}");
     }
+}
+
+#[test]
+fn a_script_has_unix_line_ends_and_a_program_is_optional() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("store.toml");
+    let text =
+        STORE.replace("program = \"example\", ", "") + "[files.run]\ntext = \"\"\"\na\nb\n\"\"\"\n";
+    std::fs::write(&path, text.replace('\n', "\r\n")).unwrap();
+    let store = Store::read(&path).unwrap();
+    assert_eq!(store.file().files["run"].text, "a\nb\n");
+    assert!(
+        store
+            .on_path()
+            .unwrap_err()
+            .to_string()
+            .contains("pass --binary")
+    );
+}
+
+#[test]
+fn a_key_in_the_environment_rotates_and_a_wrong_one_keeps_its_number() {
+    let text = STORE.replace(
+        "start = { ",
+        "start = { env = { KEYS = \"{encryption}\" }, ",
+    ) + "[encryption]\ntext = \"{key-number} {key} {previous-key}\"";
+    let system = system_of(
+        parse(&text).unwrap(),
+        Programs {
+            other: std::env::current_exe().ok(),
+            ..Programs::NONE
+        },
+    );
+    let options = SystemOptions {
+        encryption: true,
+        ..SystemOptions::default()
+    };
+    let specs = system
+        .prepare(1, Path::new("/run"), &NetworkKind::Namespace, &options)
+        .unwrap();
+    let store = system.maintenance(&specs).unwrap();
+    let words = |spec: &NodeSpec| {
+        Vec::from_iter(spec.launch.env[0].1.split_whitespace().map(str::to_owned))
+    };
+    let rotated = store.with_next_key(&specs[0]).unwrap();
+    let (first, second) = (words(&specs[0]), words(&rotated));
+    assert_eq!((&*second[0], &second[2]), ("2", &first[1]));
+    let with = |key| words(&store.keys().unwrap().with_key(&rotated, key).unwrap());
+    assert_eq!(with(KekFile::Own), second[..2]);
+    let wrong = with(KekFile::Foreign);
+    assert!(wrong[0] == "2" && wrong[1] != second[1] && with(KekFile::Absent).is_empty());
 }
