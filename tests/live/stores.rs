@@ -168,7 +168,7 @@ fn a_failing_redis_task_is_reported() {
     let store = "format = 1\nname = \"my-redis\"\nports = [\"resp\"]\nclients = { speaks = \"redis\" }\n\
                  start = { program = \"redis-server\", command = [\"{binary}\", \"--port\", \"{resp}\", \"--dir\", \
                  \"{data}\", \"--appendonly\", \"yes\", \"--appendfsync\", \"always\"] }\n\
-                 [tasks]\nrewrite = { ask = { redis = [\"BGREWRITEAFO\"] } }\n";
+                 nodes = [1]\n[tasks]\nrewrite = { ask = { redis = [\"BGREWRITEAFO\"] } }\n";
     scene.file("redis.toml", store);
     let output = store_check(&scene, "redis.toml");
     assert_eq!(output.code, 1, "{}{}", output.stdout, output.stderr);

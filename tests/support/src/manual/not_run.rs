@@ -114,6 +114,18 @@ pub const NOT_RUN: &[(&str, &str)] = &[
         "needs an existing finding; `week` proves a fix",
     ),
     (
+        "keyquake replay F-3k9q --binary ./fixed --previous-binary ./old",
+        "needs an existing finding; `week` proves a fix",
+    ),
+    (
+        "keyquake replay F-k6vk.toml --binary ./nats-2.12.4 --previous-binary ./nats-2.12.3",
+        "needs two builds of NATS; `week` proves a fix",
+    ),
+    (
+        "keyquake campaign nats.toml --binary ./nats-2.12.4 --time 8h",
+        "takes hours; `week` marks a finding as fixed",
+    ),
+    (
         "keyquake findings duplicate F-3k9q --of F-dt5a",
         "needs existing findings; `fake_runner` marks a duplicate",
     ),
