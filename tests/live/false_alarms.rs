@@ -5,6 +5,8 @@ use serde_json::Value;
 
 /// Runs a plan with these cluster settings, rate and faults, asserts that the run is valid, and returns its verdict.
 fn assert_valid(cluster: &str, rate: f64, faults: &str) -> Value {
+    // At a low rate, requests for several keys often never contend, which is inconclusive.
+    let keys = if rate < 100.0 { ", keys = 1" } else { "" };
     let plan = format!(
         r#"
 format = 1
@@ -12,7 +14,7 @@ seed = 11
 time = "8s"
 faults = [{faults}]
 cluster = {{ system = "reference", release = "9", {cluster} }}
-workloads = [{{ name = "register", rate = {rate:.1} }}]
+workloads = [{{ name = "register", rate = {rate:.1}{keys} }}]
 "#
     );
     let scene = Scene::new();
