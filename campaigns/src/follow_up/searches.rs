@@ -31,7 +31,7 @@ use crate::repeat::search::{MeasuredPlan, ReproducerSearch};
 
 /// The time for shrinking, as a multiple of the time of the random trials. It grows from the first value to the second
 /// as [`DRY_TRIALS`] of those pass without a new finding.
-const SHARES: (f64, f64) = (0.6, 2.0);
+const SHARES: (f64, f64) = (1.0, 3.0);
 const DRY_TRIALS: u32 = 20;
 /// The seconds that a typical trial of a search takes.
 const CREDIT_MIN: f64 = 25.0;
@@ -164,6 +164,8 @@ impl Searches {
         let running = active.map_or(0, ReproducerSearch::running) as u64 * TRIAL_OVERHEAD.as_secs();
         let spent = listed.investigation.searched_s + active.map_or(0, |one| one.seconds) + running;
         let progress = match listed.reproducer() {
+            // It is a few trials from a result, which may also make the searches of its group unnecessary.
+            None if active.is_some_and(ReproducerSearch::has_just_reproduced) => 0.25,
             None => 1.0,
             Some(one) if !one.is_good() => 1.5,
             Some(one) if one.needs.is_none() => 3.0,

@@ -103,6 +103,12 @@ impl ReproducerSearch {
         self.running.len()
     }
 
+    pub fn has_just_reproduced(&self) -> bool {
+        self.log
+            .last()
+            .is_some_and(|one| one.reproduction.is_some())
+    }
+
     pub fn start(&mut self, plan: &Plan) {
         self.running.push(digest(plan));
     }
