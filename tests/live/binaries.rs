@@ -2,12 +2,13 @@
 //! named `keyquake-node-6b` runs as a node of release 6b.
 
 use keyquake_test_support::plans::{binary_for, write_roll_to};
-use keyquake_test_support::{CommandOutput, Scene, binary, leftovers, run_dirs, verdict_of};
+use keyquake_test_support::{
+    CommandOutput, Scene, binary, leftovers, poll_while_running, run_dirs, verdict_of,
+};
 use serde_json::Value;
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 
 /// Creates the binary for a release. The release name is appended to the file's contents, so that each binary has a
 /// different digest.
@@ -63,14 +64,11 @@ fn a_binary_can_be_replaced_during_the_run() {
     let args = ["run", "--plan", &plan, "--binary", &old, "--binary", &new];
     let mut command = scene.keyquake(&[&args[..], &["--json"]].concat());
     command.stdout(std::process::Stdio::piped());
-    let run = command.spawn().expect("keyquake starts");
-    let deadline = Instant::now() + Duration::from_secs(20);
-    while run_dirs(&scene.dir.path().join("runs")).is_empty() {
-        assert!(Instant::now() < deadline, "the run did not start");
-        std::thread::sleep(Duration::from_millis(20));
-    }
-    // Replace the binary during the run, after its digest has been recorded.
     let other = create_binary(scene.dir.path(), "6c");
+    let mut run = command.spawn().expect("keyquake starts");
+    poll_while_running(&mut run, || run_dirs(&scene.dir.path().join("runs")).pop())
+        .expect("the run starts");
+    // Replace the binary during the run, after its digest has been recorded.
     std::fs::rename(other, &path).expect("the binary is replaced");
     let output = CommandOutput::of(run.wait_with_output().expect("keyquake exits"));
     assert_ne!(output.code, 1, "{}", output.stdout);

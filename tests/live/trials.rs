@@ -34,9 +34,8 @@ mod slow {
     use std::os::unix::fs::PermissionsExt;
     use std::path::Path;
     use std::process::{Command, Stdio};
-    use std::time::{Duration, Instant};
 
-    use keyquake_test_support::{Scene, binary, leftovers, require_binary};
+    use keyquake_test_support::{Scene, binary, leftovers, poll_while_running, require_binary};
 
     use super::end_to_end::campaign::{CAMPAIGN, COMMAND};
     use super::end_to_end::{self, Cli, assert_contains, string};
@@ -90,15 +89,12 @@ faults = ["kill"]
             .spawn()
             .expect("the campaign starts");
         // Wait for nodes to start. They can be recognized by the work directory in their arguments.
-        let deadline = Instant::now() + Duration::from_secs(60);
-        let mut has_nodes = false;
-        while !has_nodes && Instant::now() < deadline {
-            std::thread::sleep(Duration::from_millis(500));
-            has_nodes = !leftovers(&scene.path("runs/.campaign")).is_empty();
-        }
+        let node = poll_while_running(&mut killed, || {
+            leftovers(&scene.path("runs/.campaign")).pop()
+        });
         killed.kill().expect("the campaign is running");
         killed.wait().expect("the campaign exits");
-        assert!(has_nodes, "no node was started");
+        assert!(node.is_some(), "no node was started");
         end_to_end::a_bug_is_one_finding_until_it_is_accepted(&scene);
     }
 

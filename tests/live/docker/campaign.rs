@@ -1,9 +1,8 @@
 //! The default campaign in containers.
 
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 
-use keyquake_test_support::{CommandOutput, INCONCLUSIVE, Scene, run_dirs};
+use keyquake_test_support::{CommandOutput, INCONCLUSIVE, Scene, poll_while_running, run_dirs};
 
 #[test]
 fn the_default_campaign_runs_without_a_file() {
@@ -63,18 +62,13 @@ fn heal_cleans_up_after_a_killed_campaign() {
         .stderr(Stdio::null())
         .spawn()
         .expect("keyquake starts");
-    let deadline = Instant::now() + Duration::from_secs(120);
-    let run = loop {
+    let run = poll_while_running(&mut campaign, || {
         let running = run_dirs(&scene.dir.path().join("runs/.campaign/now")).pop();
-        let has_data = |run: &std::path::PathBuf| {
+        running.filter(|run| {
             std::fs::read_dir(run.join("disks/n1/files/data"))
                 .is_ok_and(|mut files| files.next().is_some())
-        };
-        match running.filter(has_data) {
-            None if Instant::now() < deadline => std::thread::sleep(Duration::from_millis(50)),
-            run => break run,
-        }
-    };
+        })
+    });
     campaign.kill().expect("a kill");
     campaign.wait().expect("an exit status");
     let run = run.expect("a node writes to its disk");

@@ -13,6 +13,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output};
 use std::sync::LazyLock;
+use std::time::Duration;
 
 use serde_json::Value;
 use tempfile::TempDir;
@@ -149,6 +150,19 @@ pub fn signal(child: &Child, name: &str) {
         .args(["-c", &format!("kill {name} {}", child.id())])
         .status();
     assert!(status.expect("sh runs").success());
+}
+
+/// Polls `probe` while `child` runs, and returns its first value, or `None` if the child exits first.
+///
+/// A deadline would fail on a busy host. The child has its own time limit, and nextest ends a test that hangs.
+pub fn poll_while_running<T>(child: &mut Child, mut probe: impl FnMut() -> Option<T>) -> Option<T> {
+    while child.try_wait().expect("the child's status").is_none() {
+        if let Some(value) = probe() {
+            return Some(value);
+        }
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    None
 }
 
 /// Returns the path of the binary under test.
