@@ -17,10 +17,10 @@ trap 'rm -rf "$tools"' EXIT
 python3 -m venv "$tools"
 "$tools/bin/pip" install --quiet --disable-pip-version-check flake8==7.5.0 mypy==2.5.0
 
-shellcheck test tests/*.sh tests/recorded/*.sh .ci/run scripts/*.sh examples/many-machines/*.sh
+shellcheck test tests/*.sh tests/recorded/*.sh .ci/run scripts/*.sh scripts/measure/*.sh examples/many-machines/*.sh
 "$tools/bin/flake8" --max-line-length 100 scripts examples/adapters
 "$tools/bin/mypy" --strict --python-version "$(cat .python-version)" --cache-dir /dev/null \
-    scripts/*.py examples/adapters/*.py
+    scripts/*.py scripts/measure/*.py examples/adapters/*.py
 unformatted=$(gofmt -l examples/adapters)
 [ -z "$unformatted" ] || { echo "lint: gofmt would change $unformatted" >&2; exit 1; }
 go vet examples/adapters/etcd.go

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Prints what finished campaigns have reached and found, to compare two versions of keyquake.
 
-    scripts/campaign-yield.py RESULTS...
+    scripts/measure/campaign-yield.py RESULTS...
 
 Findings are not bugs: look up the cause of each in docs/track-record.md.
 """

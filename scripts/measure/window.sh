@@ -2,9 +2,9 @@
 # Measures how often a kill hits a bug with a 50 ms window inside a key rotation. Compares a kill 20 ms after the
 # request is sent with a kill at a random time in the following second. Prints a table.
 #
-#   scripts/window.sh [RUNS]        (default: 20 of each)
+#   scripts/measure/window.sh [RUNS]        (default: 20 of each)
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 runs=${1:-20}
 keyquake=${KEYQUAKE:-target/debug/keyquake}
 [ -x "$keyquake" ] || cargo build --profile test

@@ -4,9 +4,9 @@
 # affect the result. Prints a table. Exits with code 1 if ciphertext is scanned at under 1 GB/s, or if the scan misses a
 # canary that grep finds.
 #
-#   scripts/scan-speed.sh [MEGABYTES] [CANARIES]      (default: 1000 and 100000)
+#   scripts/measure/scan-speed.sh [MEGABYTES] [CANARIES]      (default: 1000 and 100000)
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 megabytes=${1:-1000}
 canaries=${2:-100000}
 cargo build --release --quiet -p keyquake-audit --example scan_speed

@@ -3,9 +3,9 @@
 # BATCH, and syncs after each batch, as an audit does. Prints a table. Exits with code 1 if realistic nonces are
 # inserted at under 200,000 pairs per second, or take more than 1 GB per 10 million pairs.
 #
-#   scripts/nonce-registry.sh [PAIRS] [BATCH]      (default: 10000000 and 100000)
+#   scripts/measure/nonce-registry.sh [PAIRS] [BATCH]      (default: 10000000 and 100000)
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 pairs=${1:-10000000}
 batch=${2:-100000}
 cargo build --release --quiet -p keyquake-audit --example nonce_speed

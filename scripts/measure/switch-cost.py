@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures the overhead of the packet switch between nodes while no link is impaired.
 
-    scripts/switch-cost.py [ROUNDS]     (default: 3; needs root)
+    scripts/measure/switch-cost.py [ROUNDS]     (default: 3; needs root)
 
 Alternates between directly connected nodes ("cable") and nodes on the switch. Prints the medians of
 the round-trip time and throughput of a connection between two nodes, and of a run's operations per
@@ -16,7 +16,7 @@ import subprocess
 import sys
 import tempfile
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent
+ROOT = pathlib.Path(__file__).resolve().parents[2]
 RELEASE = ROOT / "target/release"
 SECONDS = 8
 WAYS = ("cable", "switch")

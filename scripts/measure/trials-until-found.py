@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Counts the trials until the example campaign finds a seeded bug.
 
-    scripts/trials-until-found.py DIR [BUG...] [--cpu SECONDS]
+    scripts/measure/trials-until-found.py DIR [BUG...] [--cpu SECONDS]
 
 Without bug names, a fixed random sample is used. Each bug gets its own campaign in DIR. Its file
 is the output of `keyquake campaign --example`, plus a line that enables the bug.
@@ -27,7 +27,7 @@ import subprocess
 import time
 import zlib
 
-PROGRAM = pathlib.Path(__file__).resolve().parent.parent / "target" / "debug" / "keyquake"
+PROGRAM = pathlib.Path(__file__).resolve().parents[2] / "target" / "debug" / "keyquake"
 SAMPLE_SEED = 117
 SAMPLE_SIZE = 30
 

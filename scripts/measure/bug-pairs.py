@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures whether one seeded bug hides another that occurs in the same run.
 
-    scripts/bug-pairs.py DIR --seed 1
+    scripts/measure/bug-pairs.py DIR --seed 1
 
 Two bugs are candidates if the plan of one in docs/matrix.toml has all faults, steps and cluster
 settings of the other's plan. They run under that plan, with the workloads of both. A randomly
@@ -30,7 +30,7 @@ import tomllib
 from collections.abc import Iterator
 from typing import Any
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent
+ROOT = pathlib.Path(__file__).resolve().parents[2]
 STAGES = ["off", "keys", "storage", "raft"]
 # The keys of a fault that say when and where it happens, as opposed to what it does.
 PLACEMENT = {"at", "for", "target", "expect"}

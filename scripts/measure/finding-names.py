@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures whether each bug maps to one finding: scripts/finding-names.py run|rates DIR [options]
+"""Measures whether each bug maps to one finding: finding-names.py run|rates DIR [options]
 
 `run` runs the seeded bugs, and `rates` compares the findings that `keyquake findings` lists for
 them. `same-as` in docs/matrix.toml marks bugs that are variants of the same defect.
@@ -16,7 +16,7 @@ import random
 import subprocess
 import tomllib
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent
+ROOT = pathlib.Path(__file__).resolve().parents[2]
 MATRIX = ROOT / "docs" / "matrix.toml"
 PROGRAM = ROOT / "target" / "debug" / "keyquake"
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures how rare findings reproduce in exact runs: scripts/exact-findings.py PLAN...
+"""Measures how rare findings reproduce in exact runs: scripts/measure/exact-findings.py PLAN...
 
 For each plan, counts how many real-time runs show a finding, and searches for a seed that shows it
 in the VM. Then repeats that seed, both on the same VM image and on a rebuilt one.
@@ -17,7 +17,7 @@ import subprocess
 import tempfile
 import typing
 
-PROGRAM = pathlib.Path(__file__).resolve().parent.parent / "target" / "debug" / "keyquake"
+PROGRAM = pathlib.Path(__file__).resolve().parents[2] / "target" / "debug" / "keyquake"
 
 
 @dataclasses.dataclass

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures `merge`, `findings`, `serve` and a campaign with many stored trials.
 
-    scripts/many-trials.py RESULTS [--trials N] [--nights N] [--program PATH]
+    scripts/measure/many-trials.py RESULTS [--trials N] [--nights N] [--program PATH]
 
 The trials are copies of those in the results directory of a real campaign. Each finding is split
 into several, of which 64 are accepted. Run `cargo build --release` first.
@@ -20,7 +20,7 @@ import time
 import urllib.request
 from typing import Any
 
-PROGRAM = pathlib.Path(__file__).resolve().parent.parent / "target/release/keyquake"
+PROGRAM = pathlib.Path(__file__).resolve().parents[2] / "target/release/keyquake"
 BEGIN = datetime.datetime(2026, 1, 1, 22, tzinfo=datetime.timezone.utc)
 SEGMENT = 250
 VARIANTS = 4

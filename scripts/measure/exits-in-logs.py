@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compares the exits and halts in elastickv's logs with the verdicts of the stored runs.
 
-    scripts/exits-in-logs.py RESULTS
+    scripts/measure/exits-in-logs.py RESULTS
 
 Each must be a finding, or be explained by a fault or step. Prints how many have each explanation,
 lists the others, and exits with code 1 if there are any. The script reads only the logs, the

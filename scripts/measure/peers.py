@@ -1,4 +1,4 @@
-"""Implements scripts/peers.sh: generates histories, runs the checkers, and updates the page."""
+"""Implements peers.sh: generates histories, runs the checkers, and updates the page."""
 
 import gzip
 import json
@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-PAGE = Path("docs/measurements.md")
+PAGE = Path("checker/elle-rs/BENCHMARKS.md")
 EXAMPLES = Path("target/release/examples")
 DRAWN = Path("target/peers")
 CERTIFICATE = DRAWN / "certificate"
@@ -479,7 +479,7 @@ def part_exhaustive(section: Section) -> None:
 
 def write(part: str, section: Section) -> None:
     """Replaces the part's section of the page."""
-    begin, end = f"<!-- {part}: written by scripts/peers.sh -->", f"<!-- end of {part} -->"
+    begin, end = f"<!-- {part}: written by scripts/measure/peers.sh -->", f"<!-- end of {part} -->"
     page = PAGE.read_text()
     before, rest = page.split(begin)
     _, after = rest.split(end)

@@ -3,9 +3,9 @@
 # Prints a table with the medians for each configuration. Exits with code 1 if a run is not valid, or if its overhead
 # exceeds 5 s (10 s on Docker). The Docker rows are skipped if no daemon responds.
 #
-#   scripts/run-cost.sh [RUNS] [SECONDS]     (default: 3 runs of 30 s per configuration)
+#   scripts/measure/run-cost.sh [RUNS] [SECONDS]     (default: 3 runs of 30 s per configuration)
 set -uo pipefail
-cd "$(dirname "$0")/.." || exit 4
+cd "$(dirname "$0")/../.." || exit 4
 runs=${1:-3}
 seconds=${2:-30}
 keyquake=${KEYQUAKE:-target/release/keyquake}
