@@ -2,7 +2,7 @@
 //!
 //!     cargo run --release --workspace --example round_trip -- cable|switch
 //!
-//! `scripts/switch-cost.py` compares the results of the two modes.
+//! `scripts/measure/switch-cost.py` compares the results of the two modes.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};

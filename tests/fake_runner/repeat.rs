@@ -8,7 +8,7 @@ use crate::fake::Outcome;
 use crate::fake_cli::FakeCli;
 
 /// A plan with the seeded bug `stale-read`, which the fake runner reproduces only if the plan contains the partition.
-pub const STALE_READ: &str = r#"
+const STALE_READ: &str = r#"
 format = 1
 seed = 1
 time = "12s"

@@ -5,10 +5,7 @@ use keyquake_test_support::manual::check_generated;
 use keyquake_test_support::recorded;
 
 use crate::end_to_end::Cli;
-use crate::end_to_end::repeat::store_finding;
-use crate::fake::Outcome;
 use crate::fake_cli::FakeCli;
-use crate::repeat::STALE_READ;
 
 const RESULTS: &str = "results/runs";
 
@@ -33,7 +30,7 @@ pub fn the_manual_shows_current_output(_: &FakeCli) {
 fn sample(cli: &FakeCli, name: &str) -> String {
     let of_recording = |recording: &str, line: &str| {
         recorded::unpack(recording, &cli.path(RESULTS));
-        on_terminal(cli, line, &[])
+        on_terminal(cli, line)
     };
     match name {
         "valid run" => of_recording("valid-rejected-steps", "check latest"),
@@ -42,34 +39,12 @@ fn sample(cli: &FakeCli, name: &str) -> String {
         "campaign" => {
             cli.write("nightly.toml", CAMPAIGN);
             let line = "campaign nightly.toml --time 3m --parallel 1 --seed 1";
-            let summary = on_terminal(cli, line, &[]);
+            let summary = on_terminal(cli, line);
             // The remaining sections depend on the faults that the host supports.
             let (start, _) = summary
                 .split_once("Situations not reached")
                 .expect("a section");
             format!("{start}…")
-        }
-        "findings" => {
-            recorded::unpack("cleartext-values-rotate-raft", &cli.path(RESULTS));
-            recorded::unpack("stale-read", &cli.path(RESULTS));
-            of_recording("log-dir-not-synced", "findings")
-        }
-        "replay" => {
-            recorded::unpack("log-dir-not-synced", &cli.path(RESULTS));
-            on_terminal(
-                cli,
-                "replay F-dt5a --times 20 --parallel 2",
-                &[Outcome::Valid; 6],
-            )
-        }
-        "shrink" => {
-            cli.write("plan.toml", STALE_READ);
-            on_terminal(cli, "shrink plan.toml --parallel 2", &[])
-        }
-        "bisect" => {
-            let id = store_finding(cli);
-            let line = format!("bisect {id} --release 6b,6c,6d,6e --parallel 2");
-            of_recording("drops-writes-from-6d", &line)
         }
         "gate" => {
             cli.scene()
@@ -78,15 +53,15 @@ fn sample(cli: &FakeCli, name: &str) -> String {
             let file = "format = 1\nsystem = \"elastickv\"\n[gate]\nsuite = [\"data-types\"]\n";
             cli.write("gate.toml", file);
             let line = "gate gate.toml --binary new --previous-binary old --parallel 2";
-            on_terminal(cli, line, &[])
+            on_terminal(cli, line)
         }
         _ => panic!("there is no sample `{name}`"),
     }
 }
 
 /// Returns what a command prints to a terminal, without colors, and with paths relative to the working directory.
-fn on_terminal(cli: &FakeCli, line: &str, script: &[Outcome]) -> String {
-    let mut command = cli.scripted(line, script);
+fn on_terminal(cli: &FakeCli, line: &str) -> String {
+    let mut command = cli.command(line);
     command.env_remove("KEYQUAKE_RESULTS");
     command.envs([("CLICOLOR_FORCE", "1"), ("COLUMNS", "100"), ("TZ", "UTC")]);
     let output = cli.output(command);

@@ -1,8 +1,9 @@
-//! Enforces the project's conventions for dependencies, file headers and sizes, type names and links. Run with
+//! Enforces the project's conventions for dependencies, file headers and sizes, type names and Markdown. Run with
 //! `cargo test --test tidy`.
 
 mod cycles;
 mod features;
+mod markdown;
 mod type_names;
 
 use std::collections::BTreeSet;
@@ -101,27 +102,6 @@ fn no_placeholders_or_suppressed_warnings() {
     for (path, text) in files(&[".rs"]) {
         for word in banned.iter().filter(|word| text.contains(word.as_str())) {
             complaints.push(format!("{}: contains `{word}`", path.display()));
-        }
-    }
-    assert_none(complaints);
-}
-
-#[test]
-fn markdown_links_resolve() {
-    let mut complaints = Vec::new();
-    for (path, text) in files(&[".md"]) {
-        let dir = root().join(&path);
-        let dir = dir.parent().expect("a file has a parent directory");
-        for link in text
-            .split("](")
-            .skip(1)
-            .filter_map(|rest| rest.split(')').next())
-        {
-            let target = link.split('#').next().unwrap_or_default();
-            let outside = target.contains("://") || target.is_empty();
-            if !outside && !dir.join(target).exists() {
-                complaints.push(format!("{}: dead link {link}", path.display()));
-            }
         }
     }
     assert_none(complaints);
@@ -270,30 +250,6 @@ fn generic_crates_mention_no_store() {
         }
     }
     assert_none(complaints);
-}
-
-/// Returns whether a heading of a page in `docs` contains this word.
-fn has_heading(page: &str, word: &str) -> bool {
-    let text = fs::read_to_string(root().join("docs").join(page)).expect(page);
-    text.lines()
-        .filter(|line| line.starts_with('#'))
-        .flat_map(|line| line.split([' ', ',']))
-        .any(|other| other == word)
-}
-
-#[test]
-fn every_fault_and_step_has_a_section() {
-    let pages = ["faults.md", "operator-steps.md"];
-    let names = keyquake_operator::CATALOGUE.names();
-    assert_none(
-        names
-            .into_iter()
-            .filter(|name| !pages.iter().any(|page| has_heading(page, name)))
-            .map(|name| {
-                format!("neither docs/faults.md nor docs/operator-steps.md has a section on {name}")
-            })
-            .collect(),
-    );
 }
 
 /// Import cycles that have yet to be removed, each as a directory and the modules involved. These cycles must not grow

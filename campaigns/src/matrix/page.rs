@@ -12,7 +12,7 @@ pub fn page(matrix: &Matrix, command: &str) -> String {
     let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     let mut page = format!(
         "# Detection matrix\n\n\
-         keyquake enables each [seeded bug](seeded-bugs.md) in the reference store and runs the plans that are\n\
+         keyquake enables each [seeded bug](../node/README.md#seeded-bugs) in the reference store and runs the plans that are\n\
          expected to detect it. A bug counts as found if a run violates the invariant that is listed for the bug.\n\
          This page was generated on {cores} cores with:\n\n\
          ```sh\n{command}\n```\n\n"

@@ -1,4 +1,4 @@
-//! Benchmark for `scripts/nonce-registry.sh`. It fills a new nonce registry with (key, nonce) pairs, one batch per
+//! Benchmark for `scripts/measure/nonce-registry.sh`. It fills a new nonce registry with (key, nonce) pairs, one batch per
 //! simulated audit. `nonce_speed FILE PAIRS BATCH SHAPE` prints the wall-clock time and CPU time in milliseconds, the
 //! file size in bytes, and the number of pairs.
 //!

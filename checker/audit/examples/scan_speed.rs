@@ -1,4 +1,4 @@
-//! Benchmark for `scripts/scan-speed.sh`, which compares the scanner with `grep`.
+//! Benchmark for `scripts/measure/scan-speed.sh`, which compares the scanner with `grep`.
 //!
 //! `make DIRECTORY MEGABYTES CANARIES` writes a `patterns` file and one input file per kind of content.
 //! `scan FILE CANARIES` prints the wall-clock time and CPU time in milliseconds, and the number of hits.

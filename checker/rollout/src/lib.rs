@@ -9,8 +9,7 @@
 //! allows is a finding (see [`Expectation::disagreements`]). The nodes involved are then *tainted*: they may accept
 //! what they should reject, so that one finding does not cascade into many, but they still must not fail.
 //!
-//! A table in `docs/encryption.md` lists the rules that allow a store more than one behavior, and the rules that no
-//! store follows.
+//! `docs/encryption.md` also lists the deviations that the rules tolerate.
 
 #![allow(missing_docs)]
 

@@ -1,4 +1,4 @@
-//! The plan: a human-editable file that describes everything a run does (see `docs/command-line.md`).
+//! The plan: a human-editable file that describes everything a run does (see `docs/plans.md`).
 
 mod binaries;
 #[doc(hidden)]

@@ -2274,7 +2274,7 @@ pub mod encryption_admin_client {
                 .insert(GrpcMethod::new("EncryptionAdmin", "ResyncSidecar"));
             self.inner.unary(req, path, codec).await
         }
-        /// Since release 9, on the leader only. elastickv does not define these yet; see docs/key-lifecycle.md.
+        /// Since release 9, on the leader only. elastickv does not define these yet; see docs/encryption.md.
         pub async fn rewrap_deks(
             &mut self,
             request: impl tonic::IntoRequest<super::Empty>,
@@ -2418,7 +2418,7 @@ pub mod encryption_admin_server {
             tonic::Response<super::ResyncSidecarResponse>,
             tonic::Status,
         >;
-        /// Since release 9, on the leader only. elastickv does not define these yet; see docs/key-lifecycle.md.
+        /// Since release 9, on the leader only. elastickv does not define these yet; see docs/encryption.md.
         async fn rewrap_deks(
             &self,
             request: tonic::Request<super::Empty>,

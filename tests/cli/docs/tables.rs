@@ -1,12 +1,8 @@
-//! Checks the tables of the manual that are generated from the binary: options, subcommands, invariants and seeded
-//! bugs. Each table is enclosed in two marker comments, and `scripts/tables.sh` regenerates them.
+//! Checks the tables of the manual that are generated from the binary: options, subcommands and invariants.
+//! Each table is enclosed in two marker comments, and `scripts/tables.sh` regenerates them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 
-use keyquake_plan::generate::kinds::KINDS;
-use keyquake_systems::StoreFacts;
-use keyquake_trials::situations::SITUATIONS;
 use keyquake_workloads::Workload;
 use serde_json::Value;
 
@@ -53,69 +49,9 @@ fn table(name: &str, section: &str, listed_options: &mut ListedOptions) -> Strin
             markdown(&["Flag", "Description"], rows)
         }
         Some(("calls", command)) => markdown(&["Command", "Description"], calls(command)),
-        _ if name == "trial kinds" => trial_kinds(),
-        _ if name == "situations" => situations(),
-        _ => catalogue(name),
+        _ if name == "invariants" => invariants(),
+        _ => panic!("there is no table `{name}`"),
     }
-}
-
-fn stores() -> [(&'static str, StoreFacts); 5] {
-    ["elastickv", "etcd", "NATS", "Vault", "Redis"].map(|name| {
-        (
-            name,
-            keyquake_systems::facts(name.to_lowercase().parse().unwrap()),
-        )
-    })
-}
-
-fn trial_kinds() -> String {
-    let stores = stores();
-    let rows = KINDS.iter().map(|kind| {
-        let limit = if kind.is_in_gates {
-            ""
-        } else {
-            " (not in gates)"
-        };
-        let mut row = vec![format!("`{}`", kind.name), format!("{}{limit}", kind.about)];
-        row.extend(
-            stores
-                .iter()
-                .map(|(_, store)| (kind.share)(store).to_string()),
-        );
-        row
-    });
-    let mut heads = vec!["Kind", "Trial"];
-    heads.extend(stores.iter().map(|(name, _)| name));
-    markdown(&heads, Vec::from_iter(rows))
-}
-
-fn situations() -> String {
-    let stores = stores();
-    let rows = SITUATIONS.iter().map(|one| {
-        let names = Vec::from_iter(
-            stores
-                .iter()
-                .filter(|(_, store)| one.applies_to(store))
-                .map(|(name, _)| *name),
-        );
-        let names = if names.len() == stores.len() {
-            "all".to_owned()
-        } else if names.is_empty() {
-            "other store files".to_owned()
-        } else {
-            names.join(", ")
-        };
-        vec![
-            format!("`{}`", one.id),
-            one.title.clone(),
-            format!("`{}`", one.kind.name),
-            names,
-        ]
-    });
-    markdown(
-        &["ID", "Situation", "Kind of trial", "Stores"],
-        Vec::from_iter(rows),
-    )
 }
 
 /// Returns the options that belong in the table with this title.
@@ -173,55 +109,48 @@ fn listed(name: &str) -> Vec<Value> {
     serde_json::from_str(&stdout_of(&[name, "--json"])).expect("a list")
 }
 
-fn catalogue(name: &str) -> String {
-    let text = |entry: &Value, field: &str| entry[field].as_str().expect("a text").to_owned();
-    let entries = listed(name);
-    let entries = entries.iter();
-    match name {
-        "invariants" => {
-            let row = |one| {
-                let id = text(one, "id");
-                let name = keyquake_invariants::name(&id).expect("a known invariant");
-                vec![format!("`{id}`"), name.to_owned(), text(one, "meaning")]
-            };
-            markdown(&["ID", "Name", "Holds if"], entries.map(row).collect())
-        }
-        "bugs" => {
-            let plans = plans_of_bugs();
-            let row = |one| {
-                let name = text(one, "name");
-                let plans = plans.get(&name).cloned().unwrap_or_default();
-                vec![
-                    format!("`{name}`"),
-                    text(one, "does"),
-                    keyquake_invariants::label(&text(one, "breaks")),
-                    plans,
-                ]
-            };
-            let heads = ["Bug", "Effect", "Violates", "Plans"];
-            markdown(&heads, entries.map(row).collect())
-        }
-        _ => panic!("there is no table `{name}`"),
-    }
+fn invariants() -> String {
+    let row = |one: &Value| {
+        let text = |field: &str| one[field].as_str().expect("a text").to_owned();
+        let id = text("id");
+        let name = keyquake_invariants::name(&id).expect("a known invariant");
+        vec![format!("`{id}`"), name.to_owned(), text("meaning")]
+    };
+    let rows = Vec::from_iter(listed("invariants").iter().map(row));
+    markdown(&["ID", "Name", "Holds if"], rows)
 }
 
-/// Returns links to the plans that expose each bug, according to `docs/matrix.toml`.
-fn plans_of_bugs() -> BTreeMap<String, String> {
-    let text = std::fs::read_to_string(root().join("docs/matrix.toml")).expect("the table");
-    let table: toml::Table = text.parse().expect("TOML");
-    let bugs = table["bugs"].as_table().expect("bugs");
-    let links = |entry: &toml::Value| {
-        let plans = entry.get("plans").and_then(toml::Value::as_array);
-        let paths = plans.into_iter().flatten().filter_map(toml::Value::as_str);
-        let link = |path: &str| {
-            let name = Path::new(path).file_stem().unwrap_or_default();
-            format!("[{}]({path})", name.display())
-        };
-        paths.map(link).collect::<Vec<_>>().join(", ")
+/// The manual defines what is compatible, so it must name every option. `node` has the flags of another store.
+#[test]
+fn every_option_is_documented() {
+    let page = std::fs::read_to_string(root().join("docs/command-line.md")).expect("the page");
+    let words = |text: &str| {
+        let words = text.split(|ch: char| !ch.is_ascii_alphanumeric() && ch != '-');
+        BTreeSet::from_iter(words.map(str::to_owned))
     };
-    bugs.iter()
-        .map(|(bug, entry)| (bug.clone(), links(entry)))
-        .collect()
+    let documented = words(&format!("{page} --help"));
+    let (mut pending, mut missing, mut count) = (vec![Vec::new()], Vec::new(), 0);
+    while let Some(command) = pending.pop() {
+        let args = Vec::from_iter(command.iter().map(String::as_str).chain(["-h"]));
+        let help = stdout_of(&args);
+        let (commands, _) = help.split_once("Options:\n").expect("a list of options");
+        let names = commands.lines().filter_map(|line| {
+            let (name, _) = line.strip_prefix("  ")?.split_once("  ")?;
+            let is_name = name.starts_with(|ch: char| ch.is_ascii_lowercase());
+            (is_name && !["help", "node"].contains(&name)).then_some(name)
+        });
+        pending.extend(names.map(|name| [command.clone(), vec![name.to_owned()]].concat()));
+        for row in parse_options(&help) {
+            count += 1;
+            let options = words(&row[0])
+                .into_iter()
+                .filter(|word| word.starts_with("--"));
+            let unknown = options.filter(|option| !documented.contains(option));
+            missing.extend(unknown.map(|option| format!("{} {option}", command.join(" "))));
+        }
+    }
+    assert!(count > 200, "the help has {count} options");
+    assert!(missing.is_empty(), "docs/command-line.md lacks {missing:?}");
 }
 
 /// The manual's tables of faults and operator steps are not generated, because the descriptions in `keyquake faults`
@@ -247,13 +176,10 @@ fn every_fault_and_step_has_a_row() {
 /// The table of workloads is written by hand.
 #[test]
 fn every_workload_has_a_row() {
-    let page = std::fs::read_to_string(root().join("docs/command-line.md")).expect("the page");
+    let page = std::fs::read_to_string(root().join("docs/plans.md")).expect("the page");
     let mut names = Workload::names();
     names.retain(|name| !page.contains(&format!("\n| `{name}` |")));
-    assert!(
-        names.is_empty(),
-        "docs/command-line.md has no row for {names:?}"
-    );
+    assert!(names.is_empty(), "docs/plans.md has no row for {names:?}");
 }
 
 /// The `SELF-` invariants check keyquake itself, so no store can violate them. REV and WATCH apply only to the etcd and

@@ -1,4 +1,4 @@
-//! The gate's fixed suite: short plans that each answer one question about a build (see `docs/gate-suite.md`).
+//! The gate's fixed suite: short plans that each answer one question about a build (see `docs/gates.md`).
 //!
 //! `template` reads the files in `plans/`, and `adapt` fits each `form` of them to what the store supports.
 //! `ending` appends a restart of every node.
@@ -7,6 +7,16 @@
 //!
 //! The manual lists the limits that matter most for a release decision. These are the others:
 //!
+//! - Concurrent writers meet only a killed leader, the cutovers and, over gRPC and S3, an isolated leader.
+//! - No plan stalls a transaction until its locks expire. No concurrent scripts read one collection and write another.
+//! - Nodes start on the wrong data one at a time, without encryption or an election, and never with a store file. No
+//!   node gets the data of another cluster.
+//! - The final reads follow the final restart, so they miss damage that is only in memory. If followers forward reads,
+//!   they show only the leader's data, and only CONV checks the other replicas.
+//! - Retries are tested with one writer per workload, which reveals a repeated write only if its result differs. The
+//!   leader pauses for 3.5 s, so a longer forwarding timeout does not expire. Only connections that forward RESP are
+//!   reset.
+//! - Bugs that need two commits within a millisecond show only on a disk that is that fast.
 //! - Most plans change the leader after a snapshot is installed, and an upgrade stops a node only once it has caught
 //!   up.
 //! - A violation that concerns the whole cluster, such as an outage, weakens all workloads of its plan.

@@ -1,4 +1,4 @@
-//! Tests that the suite fits every store, covers what the manual promises, and matches the manual's table.
+//! Tests that the suite fits every store, and covers what the manual promises.
 
 use std::collections::BTreeSet;
 
@@ -406,47 +406,6 @@ fn clients_wait_for_the_retries_after_a_killed_and_a_paused_leader() {
             let waits = plan.workloads.iter().all(|one| one.op_timeout > 2 * hold);
             assert!(waits, "{system} {kind}");
         }
-    }
-}
-
-fn page(name: &str) -> String {
-    std::fs::read_to_string(format!("{}/../docs/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap()
-}
-
-#[test]
-fn manual_lists_every_plan() {
-    let mut table =
-        "| Plan | Needs | Question | Weaker forms omit |\n|---|---|---|---|\n".to_owned();
-    for source in SOURCES {
-        let template: Template = toml::from_str(&source.text()).unwrap();
-        let mut needs = Vec::from_iter(template.since.iter().map(|stage| format!("stage {stage}")));
-        needs.extend(template.needs.iter().map(ToString::to_string));
-        needs.extend(template.needs_kms.then(|| "a KMS".to_owned()));
-        needs.extend(template.needs_workload.then(|| "its workloads".to_owned()));
-        let omits = Vec::from_iter(template.weaker.iter().map(|step| step.omits.as_str()));
-        table += &format!(
-            "| `{}` | {} | {} | {} |\n",
-            source.name,
-            needs.join(", "),
-            template.question,
-            omits.join(". ")
-        );
-    }
-    table.push('\n');
-    assert!(
-        page("gate-suite.md").contains(&table),
-        "replace the table in docs/gate-suite.md with:\n{table}"
-    );
-}
-
-#[test]
-fn manual_accounts_for_every_startup_guard() {
-    let (rules, suite) = (page("encryption.md"), page("gate-suite.md"));
-    let rows = rules.lines().filter(|line| line.starts_with("| `Err"));
-    let guards = Vec::from_iter(rows.filter_map(|row| row.split('`').nth(1)));
-    assert!(!guards.is_empty());
-    for guard in guards {
-        assert!(suite.contains(guard), "{guard}");
     }
 }
 

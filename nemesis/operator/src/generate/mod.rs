@@ -12,6 +12,14 @@
 //!   bootstrap, and while a member is down or cannot encrypt. Once all of these have been tried, a third of them do.
 //! - They take snapshots more often.
 //! - If they are long enough, they finish with up to ten risky requests instead of one.
+//!
+//! Generated steps always have a predictable outcome and preserve a majority. They therefore exclude:
+//!
+//! - `until = "snapshot"`, and triggers that can be missed;
+//! - `data-…` and `sidecar-epoch-near` tampering, and `sidecar-cutover` unless there was ample time for a snapshot;
+//! - overlapping faults other than `kill`, `pause`, `restart` and `partition-one` on a named node;
+//! - restarts with more than one allowed outcome, and `enable-storage-envelope` before any keys exist;
+//! - two members with the same 16-bit node ID.
 
 mod calls;
 mod cutover;

@@ -18,8 +18,6 @@ pub type FaultClass = fn(&FaultKind) -> bool;
 /// What a trial concentrates on, and how its plan is generated.
 pub struct TrialKind {
     pub name: &'static str,
-    /// The description in the manual.
-    pub about: &'static str,
     /// The number of trials per round, which is 0 if the store cannot run the kind.
     pub share: fn(&StoreFacts) -> usize,
     /// Whether gates use the kind too. They have time for only a few random trials.
@@ -120,7 +118,6 @@ impl TrialKind {
     /// The defaults of the other fields: random faults without steps.
     pub(super) const BASE: TrialKind = TrialKind {
         name: "",
-        about: "",
         share: |_| 0,
         is_in_gates: true,
         keeps_load: false,

@@ -1,4 +1,4 @@
-//! The scripts of the `commands` workload, and the sessions that send their requests (see `docs/commands.md`).
+//! The scripts of the `commands` workload, and the sessions that send their requests (see `docs/elastickv.md`).
 
 mod grpc;
 mod http;

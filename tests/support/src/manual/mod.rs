@@ -18,6 +18,7 @@ pub fn pages() -> Vec<(PathBuf, String)> {
     paths.push("README.md".into());
     paths.push("CONTRIBUTING.md".into());
     paths.push("checker/elle-rs/README.md".into());
+    paths.push("node/README.md".into());
     paths.retain(|path| path.extension().is_some_and(|ext| ext == "md"));
     paths.sort();
     let read = |path: PathBuf| {

@@ -4,7 +4,6 @@ use crate::generate::kind::TrialKind;
 
 pub static ANY_FAULTS: TrialKind = TrialKind {
     name: "any-faults",
-    about: "Any faults",
     share: |_| 2,
     ..TrialKind::BASE
 };

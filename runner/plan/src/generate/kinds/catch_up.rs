@@ -7,7 +7,6 @@ use crate::generate::kind::{ClusterSize, Preferences, Snapshots, TrialKind};
 
 pub static CATCH_UP: TrialKind = TrialKind {
     name: "catch-up",
-    about: "Steps of the rollout that a paused node misses",
     share: |store| if store.has_rollout { 2 } else { 0 },
     prefers: Preferences {
         size: ClusterSize::Tolerant,

@@ -3,6 +3,8 @@
 //!
 //! Each step runs while the clients pause, so that the operations that a trigger counts are those of the step. If the
 //! step has fewer operations than the trigger waits for, the node crashes once the clients write again.
+//!
+//! The campaign file must list `operator`, a crash, and a fault that mounts the nodes' disks.
 
 use std::time::Duration;
 
@@ -20,7 +22,6 @@ use crate::generate::swarm::Swarm;
 
 pub static CRASH_POINTS: TrialKind = TrialKind {
     name: "crash-points",
-    about: "[Crashes at disk operations](#crashes-at-disk-operations)",
     share: |store| {
         if !store.tasks().is_empty() || store.key_rotation().is_some() {
             3

@@ -10,7 +10,6 @@ use crate::generate::swarm::Swarm;
 
 pub static CRASHES: TrialKind = TrialKind {
     name: "crashes",
-    about: "Crashes in quick succession, on any subset of a cluster",
     share: |_| 2,
     prefers: Preferences::of_size(ClusterSize::Several),
     faults: &[

@@ -13,7 +13,6 @@ use crate::generate::script::TrialScript;
 
 pub static CUTOVER_CRASHES: TrialKind = TrialKind {
     name: "cutover-crashes",
-    about: "A kill or power loss inside each cutover and the first rotation, followed by steps of the rollout",
     share: |store| if store.has_rollout { 1 } else { 0 },
     is_in_gates: false,
     prefers: Preferences {

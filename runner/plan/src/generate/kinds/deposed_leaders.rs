@@ -9,7 +9,6 @@ use crate::generate::variety::WorkloadSet;
 
 pub static DEPOSED_LEADERS: TrialKind = TrialKind {
     name: "deposed-leaders",
-    about: "One leader after another is paused or partitioned, under a light load over every protocol",
     share: |store| if store.reports_leader { 1 } else { 0 },
     is_in_gates: false,
     keeps_load: true,

@@ -7,7 +7,6 @@ use crate::generate::kind::{Preferences, TrialKind, stages};
 
 pub static EARLY_STAGES: TrialKind = TrialKind {
     name: "early-stages",
-    about: "Like `migration`, but with nodes of a release that has no keys, if the campaign has one",
     share: |store| if store.has_rollout { 2 } else { 0 },
     is_in_gates: false,
     prefers: Preferences {

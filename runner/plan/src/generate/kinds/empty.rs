@@ -13,7 +13,6 @@ use crate::generate::swarm::{self, Swarm};
 
 pub static EMPTY: TrialKind = TrialKind {
     name: "empty",
-    about: "An empty store, encrypted if possible: all nodes restart before the first write. A store file's key rotates too",
     share: |_| 1,
     is_in_gates: false,
     prefers: Preferences {

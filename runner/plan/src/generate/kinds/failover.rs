@@ -12,7 +12,6 @@ use crate::generate::variety::is_register_or_append;
 
 pub static FAILOVER: TrialKind = TrialKind {
     name: "failover",
-    about: "Failovers under full load: the leader is stopped or isolated, or its disk hangs",
     share: |_| 1,
     keeps_load: true,
     prefers: Preferences::of_size(ClusterSize::Tolerant),

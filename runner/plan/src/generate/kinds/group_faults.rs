@@ -5,7 +5,6 @@ use crate::generate::swarm::Swarm;
 
 pub static GROUP_FAULTS: TrialKind = TrialKind {
     name: "group-faults",
-    about: "Any faults, in several Raft groups",
     share: |store| if store.has_raft_groups { 2 } else { 0 },
     keeps_load: true,
     prefers: Preferences {

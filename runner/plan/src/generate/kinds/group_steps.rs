@@ -5,7 +5,6 @@ use crate::generate::kind::{ClusterSize, Preferences, TrialKind};
 
 pub static GROUP_STEPS: TrialKind = TrialKind {
     name: "group-steps",
-    about: "Splits, leadership transfers and key changes in several Raft groups",
     share: |store| if store.has_raft_groups { 2 } else { 0 },
     prefers: Preferences {
         has_groups: true,

@@ -10,7 +10,6 @@ use crate::generate::rollout::RolloutSteps;
 
 pub static GUARDS: TrialKind = TrialKind {
     name: "guards",
-    about: "Most [startup guards](encryption.md#startup-guards), a rollback, and invalid requests",
     share: |store| if store.has_rollout { 3 } else { 0 },
     prefers: Preferences {
         size: ClusterSize::Tolerant,

@@ -12,7 +12,6 @@ use crate::generate::script::TrialScript;
 
 pub static KEY_LIFE: TrialKind = TrialKind {
     name: "key-life",
-    about: "Starts with a wrong, missing, first or new key, and crashes while keys are written",
     share: |store| if store.key_steps().is_empty() { 0 } else { 3 },
     is_in_gates: false,
     prefers: Preferences {

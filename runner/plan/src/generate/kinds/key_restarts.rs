@@ -9,7 +9,6 @@ use crate::generate::script::TrialScript;
 
 pub static KEY_RESTARTS: TrialKind = TrialKind {
     name: "key-restarts",
-    about: "Restarts of one encrypted node after another, with key rotations between them",
     share: |store| if store.has_encryption { 1 } else { 0 },
     is_in_gates: false,
     prefers: Preferences {

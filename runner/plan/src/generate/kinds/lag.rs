@@ -12,7 +12,6 @@ use crate::generate::variety::is_register_or_append;
 
 pub static LAG: TrialKind = TrialKind {
     name: "lag",
-    about: "A follower that is paused for 18 s under every workload, so that it may need a snapshot",
     share: |_| 1,
     keeps_load: true,
     prefers: Preferences {

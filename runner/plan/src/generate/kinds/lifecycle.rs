@@ -10,7 +10,6 @@ use crate::generate::variety::WorkloadSet;
 
 pub static LIFECYCLE: TrialKind = TrialKind {
     name: "lifecycle",
-    about: "The [key lifecycle](key-lifecycle.md), usually with a KMS; or else the rollout",
     share: |store| if store.has_rollout { 4 } else { 0 },
     prefers: Preferences {
         has_lifecycle: true,

@@ -17,7 +17,6 @@ use crate::generate::swarm;
 
 pub static LINKS: TrialKind = TrialKind {
     name: "links",
-    about: "[Degraded links](#degraded-links)",
     share: |_| 2,
     prefers: Preferences {
         size: ClusterSize::Tolerant,

@@ -7,7 +7,6 @@ use crate::generate::kind::{ClusterSize, Preferences, TrialKind, stages};
 
 pub static MIGRATION: TrialKind = TrialKind {
     name: "migration",
-    about: "The encryption rollout, starting from plaintext",
     share: |store| if store.has_rollout { 3 } else { 0 },
     prefers: Preferences {
         levels: &[Encryption::Off],

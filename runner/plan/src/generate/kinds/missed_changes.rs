@@ -17,7 +17,6 @@ use crate::generate::variety::is_register_or_append;
 
 pub static MISSED_CHANGES: TrialKind = TrialKind {
     name: "missed-changes",
-    about: "A node misses a key rotation or a membership change, and is away until it needs a snapshot",
     share: |store| {
         if store.raft_log.shows_installs() {
             1

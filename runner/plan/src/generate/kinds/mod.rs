@@ -1,4 +1,7 @@
 //! The kinds of trial, one per file.
+//!
+//! A kind's `name` is the `kind` in a trial's JSON. Every third trial of a campaign is of the kind that aims at the
+//! least reached situation. Any other is of the kind that is furthest behind its `share` of a round.
 
 mod any_faults;
 mod catch_up;

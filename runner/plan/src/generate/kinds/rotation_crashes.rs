@@ -9,7 +9,6 @@ use crate::generate::script::TrialScript;
 
 pub static ROTATION_CRASHES: TrialKind = TrialKind {
     name: "rotation-crashes",
-    about: "Kills and power losses of the leader and of followers, each inside a key rotation over encrypted data",
     share: |store| if store.rotates_keys() { 6 } else { 0 },
     is_in_gates: false,
     prefers: Preferences {

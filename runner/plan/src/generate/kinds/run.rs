@@ -14,7 +14,6 @@ use crate::{Plan, untried};
 
 pub static RUN: TrialKind = TrialKind {
     name: "run",
-    about: "One fault after another",
     share: |_| 0,
     schedule,
     rollout,

@@ -10,7 +10,6 @@ use crate::generate::swarm::{Swarm, Tasks};
 
 pub static SATURATION: TrialKind = TrialKind {
     name: "saturation",
-    about: "Any one workload at 5,000 operations per second. A store file's tasks run once per second between faults",
     share: |store| if store.tasks().is_empty() { 1 } else { 2 },
     is_in_gates: false,
     keeps_load: true,

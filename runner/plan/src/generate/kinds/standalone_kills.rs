@@ -12,7 +12,6 @@ use crate::generate::variety::{LARGE_RATE, WorkloadSet};
 
 pub static STANDALONE_KILLS: TrialKind = TrialKind {
     name: "standalone-kills",
-    about: "Kills and clean restarts of a single node, after writes that include the largest values",
     share: |_| 1,
     keeps_load: true,
     prefers: Preferences::of_size(ClusterSize::Single),

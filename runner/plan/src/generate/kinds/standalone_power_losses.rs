@@ -6,7 +6,6 @@ use crate::generate::kind::{ClusterSize, OtherFaults, Preferences, TrialKind};
 
 pub static STANDALONE_POWER_LOSSES: TrialKind = TrialKind {
     name: "standalone-power-losses",
-    about: "Power losses and clean restarts of a single node",
     share: |_| 1,
     prefers: Preferences::of_size(ClusterSize::Single),
     faults: &[|kind| kind == &POWER_LOSS, |kind| kind == &RESTART],

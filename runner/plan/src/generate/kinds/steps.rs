@@ -5,7 +5,6 @@ use crate::generate::kind::{Preferences, Snapshots, TrialKind};
 
 pub static STEPS: TrialKind = TrialKind {
     name: "steps",
-    about: "Random [operator steps](#generated-operator-steps) between faults",
     share: |store| if store.has_steps() { 4 } else { 0 },
     prefers: Preferences {
         // A trial that starts from plaintext rarely has time to reach the later phases.

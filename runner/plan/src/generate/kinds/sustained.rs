@@ -17,7 +17,6 @@ use crate::generate::swarm;
 
 pub static SUSTAINED: TrialKind = TrialKind {
     name: "sustained",
-    about: "[Sustained faults](#sustained-faults)",
     share: |_| 2,
     prefers: Preferences::of_size(ClusterSize::Tolerant),
     faults: &[|kind| kind == &CLOCK],

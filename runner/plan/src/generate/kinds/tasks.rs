@@ -9,7 +9,6 @@ use crate::generate::swarm::{Swarm, Tasks};
 
 pub static TASKS: TrialKind = TrialKind {
     name: "tasks",
-    about: "Each task, both interrupted by a crash and on a full disk",
     share: |store| {
         if !store.tasks().is_empty() || store.rotates_online() {
             2

@@ -11,7 +11,6 @@ use crate::generate::variety::WorkloadSet;
 
 pub static TORN_WRITES: TrialKind = TrialKind {
     name: "torn-writes",
-    about: "Power losses just before a node syncs a log record that spans several pages",
     share: |store| if store.raft_log.file.is_some() { 1 } else { 0 },
     is_in_gates: false,
     keeps_load: true,

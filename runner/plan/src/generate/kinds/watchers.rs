@@ -11,7 +11,6 @@ use crate::generate::variety::WorkloadSet;
 
 pub static WATCHERS: TrialKind = TrialKind {
     name: "watchers",
-    about: "Watchers, often at full speed, while tasks run and leaders change",
     share: |store| {
         if store.capabilities(Protocol::Resp).watches {
             2
