@@ -1,4 +1,4 @@
-//! The `commands` workload: fixed scripts of requests, each with its expected response (see `docs/elastickv.md`).
+//! The `commands` workload: fixed scripts of requests, each with its expected response.
 //!
 //! The scripts run before and after the faults, never during them, so every request has a single correct response.
 
