@@ -1,11 +1,17 @@
 //! A campaign's search for the reproducer of one finding, starting from one occurrence.
 //!
-//! It measures the best candidate at once, so that most findings have a plan after ten trials. It shrinks that plan
-//! further only if it is long or has an entry that the finding does not need. It ends by establishing the needs.
+//! It measures the best candidate as soon as that is short, so that most findings have a plan after ten trials. It
+//! shrinks that plan further only if it is large or has an entry that the finding does not need. It ends by establishing
+//! the needs.
+//!
+//! On a store with many bugs, another bug often strikes first in every candidate of one occurrence. A search whose first
+//! candidates fail therefore takes *leads*: the candidates of other occurrences, and the plans in which other searches
+//! have seen its finding.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::slice::from_ref;
+use std::time::Duration;
 
 use keyquake_plan::{Frequency, Plan};
 use keyquake_results::RunDir;
@@ -26,6 +32,10 @@ const MEASURED: u32 = 5;
 const MISSES_MAX: u32 = 3;
 /// A plan with more entries is shrunk before each of them is tested.
 const ENTRIES_MAX: usize = 4;
+/// The most leads of one search. Each that fails costs one or two trials.
+const LEADS_MAX: usize = 10;
+/// A lead must last at most this share of the shortest plan that has shown the finding.
+const LEAD_TIME: f64 = 0.75;
 
 #[derive(Serialize, Deserialize)]
 pub struct ReproducerSearch {
@@ -35,6 +45,10 @@ pub struct ReproducerSearch {
     pub seconds: u64,
     plan: TomlPlan,
     candidates: Vec<Vec<TomlPlan>>,
+    /// The most promising come first.
+    leads: Vec<TomlPlan>,
+    /// The IDs of the other runs whose candidates are among the leads.
+    pub borrowed: BTreeSet<String>,
     log: Vec<LoggedTrial>,
     #[serde(skip)]
     running: Vec<u64>,
@@ -94,9 +108,59 @@ impl ReproducerSearch {
             candidates: (candidates.into_iter())
                 .map(|tier| tier.into_iter().map(TomlPlan).collect())
                 .collect(),
+            leads: Vec::new(),
+            borrowed: BTreeSet::new(),
             log: Vec::new(),
             running: Vec::new(),
         }
+    }
+
+    /// Returns whether its first candidates have run, and no short plan has shown the finding.
+    pub fn needs_leads(&self) -> bool {
+        self.log.len() >= self.candidates.first().map_or(0, Vec::len)
+            && self.leads.len() < LEADS_MAX
+            && self.shortest_reproduction() > SHORT
+    }
+
+    /// Adds a plan that has shown the finding in another search.
+    pub fn offer(&mut self, plan: &Plan) {
+        self.add_lead(0, plan.clone());
+    }
+
+    /// Adds the short first candidates of another occurrence.
+    pub fn borrow_from(&mut self, other: ReproducerSearch) {
+        self.borrowed.insert(other.origin);
+        let first = other.candidates.into_iter().next().unwrap_or_default();
+        for TomlPlan(plan) in first.into_iter().filter(|one| one.0.time <= SHORT) {
+            self.add_lead(self.leads.len(), plan);
+        }
+    }
+
+    fn add_lead(&mut self, position: usize, plan: Plan) {
+        // The plans of another search differ only slightly, so one of them is tried before the next is taken.
+        let is_untried = |lead: &TomlPlan| {
+            let key = digest(&lead.0);
+            self.log.iter().all(|one| one.plan != key)
+        };
+        let rivals = self
+            .leads
+            .first()
+            .filter(|lead| position == 0 && is_untried(lead));
+        let shortest = rivals.map_or(self.shortest_reproduction(), |lead| lead.0.time);
+        if self.needs_leads()
+            && plan.time <= shortest.mul_f64(LEAD_TIME)
+            && self.leads.iter().all(|lead| lead.0 != plan)
+        {
+            self.leads.insert(position, TomlPlan(plan));
+        }
+    }
+
+    fn shortest_reproduction(&self) -> Duration {
+        let times = self
+            .log
+            .iter()
+            .filter_map(|one| one.reproduction.as_ref()?.ended_at);
+        times.fold(self.plan.0.time, Duration::min)
     }
 
     pub fn running(&self) -> usize {
@@ -171,10 +235,14 @@ impl ReproducerSearch {
             on_shrunk: &|_| {},
         };
         let plans = |tier: &Vec<TomlPlan>| Vec::from_iter(tier.iter().map(|one| one.0.clone()));
-        shrinking.choose_start(self.candidates.iter().map(plans).collect())?;
+        if !shrinking.follow(plans(&self.leads))? {
+            trials.rewind();
+            shrinking.choose_start(self.candidates.iter().map(plans).collect())?;
+        }
         if shrinking.tally.shown == 0 {
             return Ok(());
         }
+        shrinking.shorten_to(SHORT)?;
         *best = measure(&mut shrinking, trials, is_measuring)?;
         let Some(best) = best else {
             return Ok(());
@@ -279,5 +347,64 @@ mod tests {
         assert_eq!(best.frequency, Frequency::new(5, 5).unwrap());
         assert_eq!(best.needs.unwrap().text, "kill, with keys; any workload");
         assert_eq!(best.companions, [signature("echo").id()].into());
+    }
+
+    /// Returns the trials that a search takes to its first reproducer, and that plan. Only `shown` has the bug.
+    fn first_reproducer(
+        search: &mut ReproducerSearch,
+        shown: &Plan,
+        mut between_trials: impl FnMut(&mut ReproducerSearch),
+    ) -> (usize, Option<Plan>) {
+        loop {
+            let state = search.state("F-bug");
+            let (Some(plan), None) = (state.next, &state.best) else {
+                return (search.log.len(), state.best.map(|best| best.plan));
+            };
+            let reproduction = (plan == *shown).then(|| Reproduction {
+                ended_at: Some(plan.time),
+                ..Reproduction::default()
+            });
+            search.log(&plan, None, reproduction);
+            between_trials(search);
+        }
+    }
+
+    fn lasting(seconds: u32) -> Plan {
+        let text = format!(
+            "format = 1\nseed = 1\ntime = '{seconds}s'\n\
+             cluster = {{ system = 'reference', nodes = 3 }}\nworkloads = [{{ name = 'register' }}]"
+        );
+        Plan::parse(&text).unwrap()
+    }
+
+    fn with_candidates(origin: &str, first: &[u32]) -> ReproducerSearch {
+        let first = first.iter().copied().map(lasting).collect();
+        ReproducerSearch::of(origin, vec![first, vec![lasting(50)]], lasting(60))
+    }
+
+    #[test]
+    fn follows_the_candidates_of_another_occurrence() {
+        let (_, alone) = first_reproducer(&mut with_candidates("1", &[7, 8]), &lasting(10), |_| {});
+        assert!(alone.is_none());
+        let borrow = |search: &mut ReproducerSearch| {
+            if search.needs_leads() && search.borrowed.is_empty() {
+                search.borrow_from(with_candidates("2", &[30, 9, 10]));
+            }
+        };
+        let found = first_reproducer(&mut with_candidates("1", &[7, 8]), &lasting(10), borrow);
+        // Two own candidates, one lead that misses, two confirmations and the measurement.
+        assert_eq!(found, (10, Some(lasting(10))));
+    }
+
+    #[test]
+    fn an_offered_plan_neither_precedes_nor_displaces_its_own_candidates() {
+        let offer = |search: &mut ReproducerSearch| search.offer(&lasting(12));
+        for (shown, trials) in [(8, 9), (12, 9)] {
+            let found =
+                first_reproducer(&mut with_candidates("1", &[7, 8]), &lasting(shown), offer);
+            assert_eq!(found, (trials, Some(lasting(shown))));
+        }
+        let (_, long) = first_reproducer(&mut with_candidates("1", &[7, 8]), &lasting(50), offer);
+        assert_eq!(long, Some(lasting(50)));
     }
 }

@@ -16,8 +16,8 @@ use super::observed::Reproduction;
 use super::rate::{ERROR, StillShown, Tally, UsefulRate};
 use super::trials::PlanRunner;
 
-/// The number of trials in which a candidate must show the finding at least once.
-const ATTEMPTS: u32 = 2;
+/// The number of consecutive reproductions after which a lead is followed.
+const CONFIRMATIONS: u32 = 2;
 /// A candidate with this rate makes the larger ones unnecessary.
 const RELIABLE: f64 = 0.8;
 /// The number of seeds to try for a smaller plan.
@@ -28,6 +28,8 @@ const TIME_MARGIN: f64 = 1.5;
 /// How many trials a search spends on its first plan.
 #[derive(Clone, Copy)]
 pub struct ShrinkEffort {
+    /// The number of trials in which a candidate must show the finding at least once.
+    attempts: u32,
     /// The number of trials that estimate the rate of a candidate.
     sample: u32,
     /// The number of trials or seeds after which the original plan is considered not to reproduce the finding.
@@ -36,11 +38,13 @@ pub struct ShrinkEffort {
 
 impl ShrinkEffort {
     pub const THOROUGH: ShrinkEffort = ShrinkEffort {
+        attempts: 2,
         sample: 6,
         first_max: 20,
     };
     /// For a campaign, which has many findings, and can start again from another occurrence.
     pub const BRIEF: ShrinkEffort = ShrinkEffort {
+        attempts: 1,
         sample: 3,
         first_max: 3,
     };
@@ -106,6 +110,37 @@ impl Shrinking<'_> {
         Ok(())
     }
 
+    /// Applies only the coarse simplifications, and only until the plan lasts at most `goal`.
+    pub fn shorten_to(&mut self, goal: Duration) -> anyhow::Result<()> {
+        let test = self.test(Tally {
+            trials: self.tally.trials + 1,
+            ..self.tally
+        });
+        while self.plan.time > goal {
+            if self.cut(quarters(&self.plan), test)? {
+                self.try_plan(compacted(&self.plan), test)?;
+            } else if !self.try_plan(faster(&self.plan), test)? {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Adopts the first of the `leads` that shows the finding without a miss, and returns whether there is one.
+    pub fn follow(&mut self, leads: Vec<Plan>) -> anyhow::Result<bool> {
+        let needs_more = |tally: Tally, in_progress| {
+            in_progress == 0 && tally.shown == tally.trials && tally.trials < CONFIRMATIONS
+        };
+        for plan in leads {
+            let tally = self.trials.run(from_ref(&plan), &needs_more)?[0];
+            if tally.shown == CONFIRMATIONS {
+                self.adopt(plan, tally);
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     fn test(&self, before: Tally) -> StillShown {
         if self.is_exact {
             StillShown::Once(SEEDS)
@@ -118,7 +153,11 @@ impl Shrinking<'_> {
     /// runs only if no candidate does.
     pub fn choose_start(&mut self, candidates: Vec<Vec<Plan>>) -> anyhow::Result<()> {
         for tier in candidates {
-            let attempts = if self.is_exact { SEEDS } else { ATTEMPTS };
+            let attempts = if self.is_exact {
+                SEEDS
+            } else {
+                self.effort.attempts
+            };
             let mut shown = Vec::from_iter(self.sample(&tier, attempts)?.into_iter().zip(tier));
             shown.retain(|(tally, _)| tally.shown > 0);
             shown.sort_by_key(|(_, plan)| (plan.faults.len(), plan.time));
@@ -266,7 +305,7 @@ impl Shrinking<'_> {
         self.runs = self.trials.reproductions(&plan);
         let end = self
             .latest(|run| run.ended_at)
-            .filter(|_| tally.shown > ATTEMPTS);
+            .filter(|_| tally.shown > CONFIRMATIONS);
         let margin = if plan.faults.is_empty() {
             TIME_MARGIN
         } else {
@@ -378,7 +417,8 @@ mod tests {
         assert!(shrunk.count() >= 95);
         let (reproduced, trials) = shrink_small_plan(0, 1, false);
         assert!(
-            !reproduced && trials <= ATTEMPTS + ShrinkEffort::THOROUGH.first_max,
+            !reproduced
+                && trials <= ShrinkEffort::THOROUGH.attempts + ShrinkEffort::THOROUGH.first_max,
             "{trials}"
         );
     }
