@@ -42,8 +42,6 @@ const TYPICAL_S: f64 = 300.0;
 const HALF_RANK: f64 = 14.0;
 /// The number of occurrences whose plans are compared with a finding's reproducers.
 const OCCURRENCES: usize = 20;
-/// The number of other occurrences whose candidates a search tries.
-const BORROWED_MAX: usize = 3;
 
 pub(super) struct SearchTrial {
     pub id: String,
@@ -61,8 +59,6 @@ pub(super) struct Searches {
     active: BTreeMap<String, ReproducerSearch>,
     /// The findings that had no occurrence left to start from, each with its number of occurrences then.
     exhausted: BTreeMap<String, usize>,
-    /// The same for the searches that had no occurrence left to borrow candidates from.
-    without_leads: BTreeMap<String, usize>,
     /// The reproducers of which this campaign has stored a run.
     stored: Vec<Plan>,
     /// The seconds of trials that searches may still start.
@@ -90,7 +86,6 @@ impl Searches {
                 .collect(),
             dir,
             exhausted: BTreeMap::new(),
-            without_leads: BTreeMap::new(),
             stored: Vec::new(),
             credit: 0.0,
             dry_trials: 0,
@@ -189,10 +184,7 @@ impl Searches {
         let (id, count) = (&listed.finding.id, listed.finding.count);
         if !self.active.contains_key(id) && self.exhausted.get(id) != Some(&count) {
             let investigation = lives.get(id).cloned().unwrap_or_default();
-            // A finding that resists shrinking gets another attempt whenever its occurrences have doubled.
-            let is_due = investigation.searched.len() <= 1 + count.max(1).ilog2() as usize;
-            let run = is_due.then(|| unexplained(listed, &investigation, campaign));
-            match run.flatten() {
+            match unexplained(listed, &investigation, campaign) {
                 None => drop(self.exhausted.insert(id.clone(), count)),
                 Some(run) => match or_warn(ReproducerSearch::new(&run, id)) {
                     Some(search) => drop(self.active.insert(id.clone(), search)),
@@ -200,21 +192,7 @@ impl Searches {
                 },
             }
         }
-        let search = self.active.get_mut(id)?;
-        if search.needs_leads()
-            && search.borrowed.len() < BORROWED_MAX
-            && self.without_leads.get(id) != Some(&count)
-        {
-            let mut investigation = lives.get(id).cloned().unwrap_or_default();
-            let used = search.borrowed.iter().chain([&search.origin]);
-            investigation.searched.extend(used.cloned());
-            let run = unexplained(listed, &investigation, campaign);
-            match run.and_then(|run| or_warn(ReproducerSearch::new(&run, id))) {
-                Some(other) => search.borrow_from(other),
-                None => drop(self.without_leads.insert(id.clone(), count)),
-            }
-        }
-        Some(search)
+        self.active.get_mut(id)
     }
 
     /// Offers a plan to the searches for the other findings that its trial showed.
@@ -307,6 +285,10 @@ fn unexplained(
     campaign: &CampaignQueue<'_>,
 ) -> Option<RunDir> {
     let (finding, totals) = (&listed.finding, campaign.store.totals());
+    // A finding that resists shrinking gets another attempt whenever its occurrences have doubled.
+    if investigation.searched.len() > 1 + finding.count.max(1).ilog2() as usize {
+        return None;
+    }
     let rows = totals.rows.iter().rev().filter_map(|(id, row)| {
         let own = row
             .sightings

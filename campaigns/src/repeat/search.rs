@@ -5,8 +5,8 @@
 //! the needs.
 //!
 //! On a store with many bugs, another bug often strikes first in every candidate of one occurrence. A search whose first
-//! candidates fail therefore takes *leads*: the candidates of other occurrences, and the plans in which other searches
-//! have seen its finding.
+//! candidates fail therefore takes *leads*: the plans in which other searches have seen its finding. The candidates of
+//! other occurrences are no leads, because they nearly always fail too.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -45,10 +45,8 @@ pub struct ReproducerSearch {
     pub seconds: u64,
     plan: TomlPlan,
     candidates: Vec<Vec<TomlPlan>>,
-    /// The most promising come first.
+    /// The latest comes first.
     leads: Vec<TomlPlan>,
-    /// The IDs of the other runs whose candidates are among the leads.
-    pub borrowed: BTreeSet<String>,
     log: Vec<LoggedTrial>,
     #[serde(skip)]
     running: Vec<u64>,
@@ -109,58 +107,34 @@ impl ReproducerSearch {
                 .map(|tier| tier.into_iter().map(TomlPlan).collect())
                 .collect(),
             leads: Vec::new(),
-            borrowed: BTreeSet::new(),
             log: Vec::new(),
             running: Vec::new(),
         }
     }
 
-    /// Returns whether its first candidates have run, and no short plan has shown the finding.
-    pub fn needs_leads(&self) -> bool {
-        self.log.len() >= self.candidates.first().map_or(0, Vec::len)
-            && self.leads.len() < LEADS_MAX
-            && self.shortest_reproduction() > SHORT
-    }
-
-    /// Adds a plan that has shown the finding in another search.
+    /// Adds a plan that has shown the finding in another search, unless this one has a plan that is about as short.
     pub fn offer(&mut self, plan: &Plan) {
-        self.add_lead(0, plan.clone());
-    }
-
-    /// Adds the short first candidates of another occurrence.
-    pub fn borrow_from(&mut self, other: ReproducerSearch) {
-        self.borrowed.insert(other.origin);
-        let first = other.candidates.into_iter().next().unwrap_or_default();
-        for TomlPlan(plan) in first.into_iter().filter(|one| one.0.time <= SHORT) {
-            self.add_lead(self.leads.len(), plan);
-        }
-    }
-
-    fn add_lead(&mut self, position: usize, plan: Plan) {
-        // The plans of another search differ only slightly, so one of them is tried before the next is taken.
-        let is_untried = |lead: &TomlPlan| {
-            let key = digest(&lead.0);
-            self.log.iter().all(|one| one.plan != key)
-        };
-        let rivals = self
-            .leads
-            .first()
-            .filter(|lead| position == 0 && is_untried(lead));
-        let shortest = rivals.map_or(self.shortest_reproduction(), |lead| lead.0.time);
-        if self.needs_leads()
-            && plan.time <= shortest.mul_f64(LEAD_TIME)
-            && self.leads.iter().all(|lead| lead.0 != plan)
-        {
-            self.leads.insert(position, TomlPlan(plan));
-        }
-    }
-
-    fn shortest_reproduction(&self) -> Duration {
-        let times = self
+        let reproduced = self
             .log
             .iter()
             .filter_map(|one| one.reproduction.as_ref()?.ended_at);
-        times.fold(self.plan.0.time, Duration::min)
+        let shortest = reproduced.fold(self.plan.0.time, Duration::min);
+        // Its own candidates have fewer unrelated entries, so they run first.
+        let is_stuck =
+            self.log.len() >= self.candidates.first().map_or(0, Vec::len) && shortest > SHORT;
+        // The plans of another search differ only slightly, so one of them is tried before the next is taken.
+        let untried = self.leads.first().filter(|lead| {
+            let key = digest(&lead.0);
+            self.log.iter().all(|one| one.plan != key)
+        });
+        let rival = untried.map_or(shortest, |lead| lead.0.time);
+        if is_stuck
+            && plan.time <= rival.mul_f64(LEAD_TIME)
+            && self.leads.len() < LEADS_MAX
+            && self.leads.iter().all(|lead| lead.0 != *plan)
+        {
+            self.leads.insert(0, TomlPlan(plan.clone()));
+        }
     }
 
     pub fn running(&self) -> usize {
@@ -349,26 +323,6 @@ mod tests {
         assert_eq!(best.companions, [signature("echo").id()].into());
     }
 
-    /// Returns the trials that a search takes to its first reproducer, and that plan. Only `shown` has the bug.
-    fn first_reproducer(
-        search: &mut ReproducerSearch,
-        shown: &Plan,
-        mut between_trials: impl FnMut(&mut ReproducerSearch),
-    ) -> (usize, Option<Plan>) {
-        loop {
-            let state = search.state("F-bug");
-            let (Some(plan), None) = (state.next, &state.best) else {
-                return (search.log.len(), state.best.map(|best| best.plan));
-            };
-            let reproduction = (plan == *shown).then(|| Reproduction {
-                ended_at: Some(plan.time),
-                ..Reproduction::default()
-            });
-            search.log(&plan, None, reproduction);
-            between_trials(search);
-        }
-    }
-
     fn lasting(seconds: u32) -> Plan {
         let text = format!(
             "format = 1\nseed = 1\ntime = '{seconds}s'\n\
@@ -377,34 +331,33 @@ mod tests {
         Plan::parse(&text).unwrap()
     }
 
-    fn with_candidates(origin: &str, first: &[u32]) -> ReproducerSearch {
-        let first = first.iter().copied().map(lasting).collect();
-        ReproducerSearch::of(origin, vec![first, vec![lasting(50)]], lasting(60))
-    }
-
-    #[test]
-    fn follows_the_candidates_of_another_occurrence() {
-        let (_, alone) = first_reproducer(&mut with_candidates("1", &[7, 8]), &lasting(10), |_| {});
-        assert!(alone.is_none());
-        let borrow = |search: &mut ReproducerSearch| {
-            if search.needs_leads() && search.borrowed.is_empty() {
-                search.borrow_from(with_candidates("2", &[30, 9, 10]));
+    /// Returns the number of trials to the first reproducer, if only the plan of this duration shows the finding. The
+    /// candidates last 7, 8 and then 50 s, and a plan of 12 s is offered after every trial.
+    fn trials_to_find(seconds: u32) -> usize {
+        let candidates = vec![vec![lasting(7), lasting(8)], vec![lasting(50)]];
+        let mut search = ReproducerSearch::of("1", candidates, lasting(60));
+        loop {
+            let state = search.state("F-bug");
+            if let Some(best) = state.best {
+                assert_eq!(best.plan, lasting(seconds));
+                return search.log.len();
             }
-        };
-        let found = first_reproducer(&mut with_candidates("1", &[7, 8]), &lasting(10), borrow);
-        // Two own candidates, one lead that misses, two confirmations and the measurement.
-        assert_eq!(found, (10, Some(lasting(10))));
+            let plan = state.next.expect("the search goes on");
+            let reproduction = (plan == lasting(seconds)).then(|| Reproduction {
+                ended_at: Some(plan.time),
+                ..Reproduction::default()
+            });
+            search.log(&plan, None, reproduction);
+            search.offer(&lasting(12));
+        }
     }
 
     #[test]
-    fn an_offered_plan_neither_precedes_nor_displaces_its_own_candidates() {
-        let offer = |search: &mut ReproducerSearch| search.offer(&lasting(12));
-        for (shown, trials) in [(8, 9), (12, 9)] {
-            let found =
-                first_reproducer(&mut with_candidates("1", &[7, 8]), &lasting(shown), offer);
-            assert_eq!(found, (trials, Some(lasting(shown))));
-        }
-        let (_, long) = first_reproducer(&mut with_candidates("1", &[7, 8]), &lasting(50), offer);
-        assert_eq!(long, Some(lasting(50)));
+    fn follows_a_lead_only_if_its_own_candidates_fail() {
+        // One miss, a sample of three and the measurement.
+        assert_eq!(trials_to_find(8), 9);
+        // Two misses, two confirmations and the measurement.
+        assert_eq!(trials_to_find(12), 9);
+        assert!(trials_to_find(50) < 16);
     }
 }
