@@ -220,15 +220,15 @@ impl Searches {
     ) -> Option<String> {
         let SearchTrial { id, plan, .. } = &trial;
         self.credit += estimate(plan) - took.as_secs_f64();
-        if let Ok(Some((record, _))) = examined {
+        let finished = examined.iter().flatten().next();
+        if let Some((record, _)) = finished {
             self.share(&trial, record, lives);
         }
         let search = self.active.get_mut(id)?;
         search.end(plan);
-        let finished = match examined {
-            Ok(None) => return None,
-            other => other.iter().flatten().next(),
-        };
+        if matches!(examined, Ok(None)) {
+            return None;
+        }
         let shown = finished
             .filter(|(record, _)| reproduction(record, id).is_some())
             .map(|(_, dir)| {

@@ -80,12 +80,7 @@ impl Shrinking<'_> {
     /// Simplifies a plan that has shown the finding, until no simplification is left or the budget is exhausted.
     pub fn refine(&mut self) -> anyhow::Result<()> {
         let (mut first, sample) = (self.tally, self.effort.sample);
-        // The sample of a plan with several workloads ended at its first reproduction, and overestimates the rate.
-        let cautious = Tally {
-            trials: first.trials + 1,
-            ..first
-        };
-        self.cut(single_workloads(&self.plan), self.test(cautious))?;
+        self.cut(single_workloads(&self.plan), self.cautious_test())?;
         if first.trials < sample && !self.is_exact {
             first += self.trials.run_times(&self.plan, sample)?;
         }
@@ -112,10 +107,7 @@ impl Shrinking<'_> {
 
     /// Applies only the coarse simplifications, and only until the plan lasts at most `goal`.
     pub fn shorten_to(&mut self, goal: Duration) -> anyhow::Result<()> {
-        let test = self.test(Tally {
-            trials: self.tally.trials + 1,
-            ..self.tally
-        });
+        let test = self.cautious_test();
         while self.plan.time > goal {
             if self.cut(quarters(&self.plan), test)? {
                 self.try_plan(compacted(&self.plan), test)?;
@@ -139,6 +131,14 @@ impl Shrinking<'_> {
             }
         }
         Ok(false)
+    }
+
+    /// Assumes one more miss, because a sample that ended at a reproduction overestimates the rate.
+    fn cautious_test(&self) -> StillShown {
+        self.test(Tally {
+            trials: self.tally.trials + 1,
+            ..self.tally
+        })
     }
 
     fn test(&self, before: Tally) -> StillShown {
