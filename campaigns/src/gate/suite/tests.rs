@@ -409,6 +409,21 @@ fn clients_wait_for_the_retries_after_a_killed_and_a_paused_leader() {
     }
 }
 
+fn page(name: &str) -> String {
+    std::fs::read_to_string(format!("{}/../docs/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap()
+}
+
+#[test]
+fn manual_accounts_for_every_startup_guard() {
+    let (rules, suite) = (page("encryption.md"), page("gates.md"));
+    let rows = rules.lines().filter(|line| line.starts_with("| `Err"));
+    let guards = Vec::from_iter(rows.filter_map(|row| row.split('`').nth(1)));
+    assert!(!guards.is_empty());
+    for guard in guards {
+        assert!(suite.contains(guard), "{guard}");
+    }
+}
+
 #[test]
 fn membership_plan_without_a_supported_change_does_not_apply() {
     let system = "etcd".parse().unwrap();
