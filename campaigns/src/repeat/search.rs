@@ -342,7 +342,7 @@ mod tests {
                 assert_eq!(best.plan, lasting(seconds));
                 return search.log.len();
             }
-            let plan = state.next.expect("the search goes on");
+            let plan = state.next.expect("the search continues");
             let reproduction = (plan == lasting(seconds)).then(|| Reproduction {
                 ended_at: Some(plan.time),
                 ..Reproduction::default()

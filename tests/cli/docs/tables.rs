@@ -150,7 +150,7 @@ fn every_option_is_documented() {
         }
     }
     assert!(count > 200, "the help has {count} options");
-    assert!(missing.is_empty(), "docs/command-line.md lacks {missing:?}");
+    assert!(missing.is_empty(), "docs/command-line.md omits {missing:?}");
 }
 
 /// The manual's tables of faults and operator steps are not generated, because the descriptions in `keyquake faults`
