@@ -319,8 +319,7 @@ impl Contents {
             return Leaders::new();
         }
         let is_there = |process: &GroupLeader| {
-            proc::stat(&format!("/proc/{}/stat", process.pid))
-                .is_ok_and(|stat| stat.started == process.started)
+            proc::stat(process.pid).is_ok_and(|stat| stat.starttime == process.started)
         };
         let node = |(id, process): (&UndoId, &GroupLeader)| match self.open.get(id) {
             Some(Undo::Process { node }) if is_there(process) => {

@@ -20,6 +20,7 @@ mod cgroup;
 mod cluster;
 pub mod descriptors;
 mod disk;
+mod elf;
 mod heal;
 pub mod journal;
 mod kms;
@@ -34,6 +35,7 @@ mod spec;
 mod status;
 mod write_trap;
 
+pub use cgroup::OwnCgroup;
 pub use cgroup::{CgroupError, Groups, NodeResources};
 pub use cluster::{Cluster, ClusterError, FrozenNode, StartHook};
 pub use disk::{
@@ -41,13 +43,14 @@ pub use disk::{
     FileSystem, HeldStep, Loss, Lost, MountCall, Mounter, NodeDirs, OwnMounts, StepPattern,
     SyncCalls, mounts_of_run, path_ends_with, recover_disks,
 };
+pub use elf::Elf;
 pub use forgetful_disk::DEVICE as FUSE_DEVICE;
 pub use heal::{HealReport, HealedRun, heal};
 pub use kms::{
     KMS_RECORD_FILE, Kms, KmsCounts, KmsErrorSlot, KmsFailure, KmsKey, KmsKind, KmsProbe,
 };
 pub use kms_server::KmsServer;
-pub use libraries::place_libraries;
+pub use libraries::{libraries_of, place_libraries};
 pub use lossy_switch::{Affected, Diversion, Impairment, LinkCounts, PacketSwitch, check_devices};
 pub use matrix::Matrix;
 pub use network::{
@@ -56,7 +59,7 @@ pub use network::{
     allow_own_networks, can_lose_power, check_fuse, check_own_mounts, enter_own_hub,
     enter_own_mounts, enter_own_network, probe, switch_device_for_clients,
 };
-pub use proc::{ThreadCensus, census_of_others, threads};
+pub use proc::{ThreadCensus, census_of_others, mounts, threads};
 pub use process_clock::{
     ClockChange, ClockError, ClockReading, ClockReadings, check_possible as check_clocks,
 };

@@ -1,7 +1,41 @@
-//! Where shared libraries go in an otherwise empty root file system, such as an image or a VM.
+//! The shared libraries of a binary, and where they go in an otherwise empty root file system, such as an image or a VM.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use crate::elf::Elf;
+
+/// Returns the shared libraries that a binary loads when it starts, including its loader. Scripts and static binaries
+/// have none.
+pub fn libraries_of(binary: &Path) -> io::Result<Vec<PathBuf>> {
+    let Some(loader) = Elf::read(binary)?.and_then(|elf| elf.loader) else {
+        return Ok(Vec::new());
+    };
+    // `$ORIGIN` is the directory of the binary itself, not that of a link to it.
+    let ldd = Command::new("ldd")
+        .env("LC_ALL", "C")
+        .arg(binary.canonicalize()?)
+        .output();
+    let failed =
+        |reason: &str| io::Error::other(format!("`ldd` cannot list its libraries: {reason}"));
+    let ldd = ldd.map_err(|error| failed(&error.to_string()))?;
+    if !ldd.status.success() {
+        return Err(failed(String::from_utf8_lossy(&ldd.stderr).trim()));
+    }
+    let listing = String::from_utf8_lossy(&ldd.stdout);
+    let libraries = listing
+        .lines()
+        .filter_map(|line| line.trim().split_once(" => "));
+    let libraries = libraries.map(|(name, place)| match place.rsplit_once(" (") {
+        Some((path, _address)) => Ok(PathBuf::from(path)),
+        None => Err(io::Error::other(format!(
+            "its library {name} is missing on this host; install it, or set LD_LIBRARY_PATH"
+        ))),
+    });
+    libraries.chain([Ok(loader)]).collect()
+}
 
 /// Maps each path in the new root to the host's library that belongs there.
 ///
@@ -23,6 +57,17 @@ pub fn place_libraries(libraries: &[PathBuf]) -> BTreeMap<PathBuf, PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn libraries_include_libc_and_loader() {
+        let libraries = libraries_of(Path::new("/bin/bash")).unwrap();
+        let has = |name: &str| {
+            let mut names = libraries.iter().filter_map(|path| path.file_name());
+            names.any(|one| one.to_string_lossy().starts_with(name))
+        };
+        assert!(has("libc.") && has("ld-"), "{libraries:?}");
+        assert!(libraries_of(Path::new("/etc/passwd")).unwrap().is_empty());
+    }
 
     #[test]
     fn every_library_is_in_the_default_search_path() {

@@ -1,4 +1,4 @@
-//! Reads process and thread information from `/proc`.
+//! Reads processes, threads and mounts from `/proc`.
 
 use std::fmt;
 use std::fs;
@@ -6,17 +6,9 @@ use std::io;
 use std::path::PathBuf;
 
 use nix::unistd::{Pid, getpgid};
+use procfs::FromRead;
+use procfs::process::{MountInfo, Stat, Status};
 use serde::{Deserialize, Serialize};
-
-/// The fields of `/proc/<pid>/stat` that keyquake needs.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Stat {
-    /// The state code, such as `R`, `S`, `D`, `T` or `Z`.
-    pub(crate) state: char,
-    pub(crate) group: i32,
-    /// The start time in clock ticks since boot.
-    pub(crate) started: u64,
-}
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ThreadCensus {
@@ -44,30 +36,31 @@ impl fmt::Display for ThreadCensus {
     }
 }
 
-pub(crate) fn stat(path: &str) -> io::Result<Stat> {
-    let text = fs::read_to_string(path)?;
-    parse_stat(&text).ok_or_else(|| {
-        io::Error::new(
-            io::ErrorKind::InvalidData,
-            format!("{path}: unexpected content {text:?}"),
-        )
+pub(crate) fn stat(pid: u32) -> io::Result<Stat> {
+    Stat::from_file(format!("/proc/{pid}/stat")).map_err(io::Error::other)
+}
+
+/// Parses the text of a `mountinfo` file, and decodes the escapes in its paths.
+pub fn mounts(mountinfo: &str) -> impl Iterator<Item = MountInfo> {
+    let mounts = mountinfo.lines().flat_map(MountInfo::from_line);
+    mounts.map(|mut mount| {
+        mount.root = unescaped(&mount.root);
+        mount.mount_point = unescaped(&mount.mount_point.to_string_lossy()).into();
+        mount.mount_source = mount.mount_source.as_deref().map(unescaped);
+        mount
     })
 }
 
-/// Parses `/proc/<pid>/stat`. The command name can contain any character, so fields are counted from the last `)`.
-fn parse_stat(text: &str) -> Option<Stat> {
-    let (_, rest) = text.rsplit_once(')')?;
-    let mut fields = rest.split_ascii_whitespace();
-    Some(Stat {
-        state: fields.next()?.chars().next()?,
-        group: fields.nth(1)?.parse().ok()?,
-        started: fields.nth(16)?.parse().ok()?,
+/// `procfs` leaves the kernel's octal escapes in place. The backslash is decoded last, so that it starts no escape.
+fn unescaped(field: &str) -> String {
+    " \t\n#\\".chars().fold(field.to_owned(), |field, ch| {
+        field.replace(&format!("\\{:03o}", ch as u8), &ch.to_string())
     })
 }
 
 /// Returns whether a process has exited, even if it has not been reaped yet.
 pub(crate) fn has_exited(pid: u32) -> bool {
-    stat(&format!("/proc/{pid}/stat")).map_or(true, |stat| matches!(stat.state, 'Z' | 'X'))
+    stat(pid).map_or(true, |stat| matches!(stat.state, 'Z' | 'X'))
 }
 
 pub(crate) fn pids() -> io::Result<Vec<u32>> {
@@ -107,7 +100,7 @@ fn census_of(counts: impl Fn(u32) -> bool) -> io::Result<ThreadCensus> {
             continue;
         }
         for (_, dir) in threads(pid) {
-            let Ok(stat) = stat(&format!("{}/stat", dir.display())) else {
+            let Ok(stat) = Stat::from_file(dir.join("stat")) else {
                 continue;
             };
             if matches!(stat.state, 'Z' | 'X') {
@@ -115,22 +108,13 @@ fn census_of(counts: impl Fn(u32) -> bool) -> io::Result<ThreadCensus> {
             }
             census.threads += 1;
             census.stopped += u32::from(matches!(stat.state, 'T' | 't'));
-            census.switches +=
-                fs::read_to_string(dir.join("status")).map_or(0, |text| switches(&text));
+            if let Ok(status) = Status::from_file(dir.join("status")) {
+                census.switches += status.voluntary_ctxt_switches.unwrap_or_default()
+                    + status.nonvoluntary_ctxt_switches.unwrap_or_default();
+            }
         }
     }
     Ok(census)
-}
-
-fn switches(status: &str) -> u64 {
-    status
-        .lines()
-        .rev()
-        .filter_map(|line| line.split_once(':'))
-        .filter(|(name, _)| name.ends_with("voluntary_ctxt_switches"))
-        .take(2)
-        .filter_map(|(_, value)| value.trim().parse::<u64>().ok())
-        .sum()
 }
 
 #[cfg(test)]
@@ -138,32 +122,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parses_stat_with_parentheses_in_name() {
-        let text = "7 (a) b (c) T 1 42 42 0 -1 4 0 0 0 0 0 0 0 0 20 0 1 0 9876 0 0";
-        assert_eq!(
-            parse_stat(text),
-            Some(Stat {
-                state: 'T',
-                group: 42,
-                started: 9876
-            })
-        );
-        assert_eq!(parse_stat("7 no bracket"), None);
-    }
-
-    #[test]
-    fn counts_voluntary_and_involuntary_switches() {
-        assert_eq!(
-            switches("Name:\tx\nvoluntary_ctxt_switches:\t40\nnonvoluntary_ctxt_switches:\t2\n"),
-            42
-        );
-    }
-
-    #[test]
     fn census_includes_own_process() {
-        let group = stat("/proc/self/stat").unwrap().group;
+        let group = stat(std::process::id()).unwrap().pgrp;
+        std::thread::sleep(std::time::Duration::from_millis(1));
         let census = census(group).unwrap();
-        assert!(census.threads > 0);
+        assert!(census.threads > 0 && census.switches > 0);
         assert!(!census.is_all_stopped());
     }
 }

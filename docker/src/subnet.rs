@@ -1,6 +1,5 @@
 //! Finds an unused /24 subnet on this host for a run.
 
-use std::fs;
 use std::hash::{BuildHasher, RandomState};
 use std::net::Ipv4Addr;
 
@@ -22,8 +21,12 @@ impl Engine {
             .filter_map(|subnet| parse(subnet))
             .collect();
         // A host without this file has no routes to conflict with.
-        let routes = fs::read_to_string("/proc/net/route").unwrap_or_default();
-        taken.extend(routes.lines().skip(1).filter_map(route));
+        let routes = procfs::net::route().unwrap_or_default();
+        taken.extend(
+            routes
+                .iter()
+                .filter_map(|one| route(one.destination, one.mask)),
+        );
         let start = RandomState::new().hash_one(std::process::id()) as u32;
         choose(&taken, start).ok_or(DockerError::NoSubnet)
     }
@@ -52,13 +55,10 @@ fn parse(text: &str) -> Option<Range> {
     Some(range(address, u32::MAX.checked_shl(32 - bits).unwrap_or(0)))
 }
 
-/// Parses a line of `/proc/net/route`, in which addresses are little-endian hexadecimal.
-fn route(line: &str) -> Option<Range> {
-    let fields: Vec<_> = line.split_whitespace().collect();
-    let number = |field: &str| Some(u32::from_str_radix(field, 16).ok()?.swap_bytes());
-    let (destination, mask) = (number(fields.get(1)?)?, number(fields.get(7)?)?);
-    // Ignore the default route and any other route that is at least as wide as the pool.
-    (mask.leading_ones() > POOL_BITS).then(|| range(destination, mask))
+/// Ignores the default route, and any other route that is at least as wide as the pool.
+fn route(destination: Ipv4Addr, mask: Ipv4Addr) -> Option<Range> {
+    let mask = mask.to_bits();
+    (mask.leading_ones() > POOL_BITS).then(|| range(destination.to_bits(), mask))
 }
 
 fn range(address: u32, mask: u32) -> Range {
@@ -83,10 +83,9 @@ mod tests {
     }
 
     #[test]
-    fn parses_kernel_routes() {
-        let line = "eth0\t000011AC\t00000000\t0001\t0\t0\t0\t0000FFFF\t0\t0\t0";
-        assert_eq!(route(line), parse("172.17.0.0/16"));
-        let default = "eth0\t00000000\t010011AC\t0003\t0\t0\t0\t00000000\t0\t0\t0";
-        assert_eq!(route(default), None);
+    fn ignores_the_default_route() {
+        let (network, mask) = ([172, 17, 0, 0].into(), [255, 255, 0, 0].into());
+        assert_eq!(route(network, mask), parse("172.17.0.0/16"));
+        assert_eq!(route(Ipv4Addr::UNSPECIFIED, Ipv4Addr::UNSPECIFIED), None);
     }
 }

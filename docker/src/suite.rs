@@ -105,13 +105,11 @@ impl Engine {
 /// contain the ID too.
 fn candidates(mounts: &str, groups: &str) -> Vec<String> {
     const OWN_FILES: [&str; 3] = ["/etc/hostname", "/etc/hosts", "/etc/resolv.conf"];
-    let sources = mounts.lines().filter_map(|line| {
-        let mut fields = line.split(' ').skip(3);
-        let (root, target) = (fields.next()?, fields.next()?);
-        OWN_FILES.contains(&target).then_some(root)
-    });
+    let sources = keyquake_cluster::mounts(mounts)
+        .filter(|mount| OWN_FILES.iter().any(|file| mount.mount_point == **file))
+        .map(|mount| mount.root);
     let mut ids: Vec<String> = Vec::new();
-    for text in sources.chain(groups.lines()) {
+    for text in sources.chain([groups.to_owned()]) {
         let parts = text.split(|ch: char| !ch.is_ascii_hexdigit());
         for id in parts.filter(|part| part.len() == 64) {
             if !ids.iter().any(|known| known == id) {

@@ -12,6 +12,7 @@ use keyquake_results::{
     BinaryInfo, HostInfo, NetworkInfo, NodeInfo, RUN_FORMAT, RunDir, RunInfo, digest_file,
     shell_quote,
 };
+use procfs::{CpuInfo, Current, Meminfo};
 
 use crate::go_version::go_version;
 use crate::run_builds::RunBuilds;
@@ -142,7 +143,7 @@ pub fn host() -> HostInfo {
         ),
         processor: cpu_model(),
         cores: std::thread::available_parallelism().map_or(0, |cores| cores.get() as u32),
-        memory_bytes: memory_bytes().unwrap_or(0),
+        memory_bytes: Meminfo::current().map_or(0, |memory| memory.mem_total),
         user: match nix::unistd::User::from_uid(uid) {
             Ok(Some(user)) => format!("{} (uid {uid})", user.name),
             _ => format!("uid {uid}"),
@@ -152,12 +153,9 @@ pub fn host() -> HostInfo {
 
 /// Returns the model name of the first CPU, or its implementer and part number if it has no name.
 fn cpu_model() -> Option<String> {
-    let text = std::fs::read_to_string("/proc/cpuinfo").ok()?;
-    let value = |name: &str| {
-        let mut lines = text.lines().filter_map(|line| line.split_once(':'));
-        let (_, value) = lines.find(|(key, _)| key.trim() == name)?;
-        Some(value.split_whitespace().collect::<Vec<_>>().join(" "))
-    };
+    let cpus = CpuInfo::current().ok()?;
+    let value =
+        |name: &str| Some(Vec::from_iter(cpus.get_field(0, name)?.split_whitespace()).join(" "));
     let part = || {
         Some(format!(
             "processor {} {}",
@@ -166,12 +164,4 @@ fn cpu_model() -> Option<String> {
         ))
     };
     value("model name").or_else(part)
-}
-
-fn memory_bytes() -> Option<u64> {
-    let text = std::fs::read_to_string("/proc/meminfo").ok()?;
-    let mut lines = text.lines();
-    let line = lines.find_map(|line| line.strip_prefix("MemTotal:"))?;
-    let kib: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
-    Some(kib * 1024)
 }

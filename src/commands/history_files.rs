@@ -6,6 +6,7 @@ use anyhow::anyhow;
 use keyquake_plan::Plan;
 use keyquake_results::{RunDir, Runs, StoreError};
 use keyquake_workloads::{HISTORIES, object_history};
+use walkdir::WalkDir;
 
 use crate::exit::{Failure, input};
 
@@ -80,8 +81,7 @@ fn find_in_dir(path: &Path) -> Result<PathBuf, Failure> {
     if let Some(file) = files.find(|file| file.is_file()) {
         return Ok(file);
     }
-    let mut below = Vec::new();
-    find_below(path, 5, &mut below);
+    let mut below = find_below(path);
     below.sort();
     let mut names: Vec<String> = below
         .iter()
@@ -104,18 +104,13 @@ fn find_in_dir(path: &Path) -> Result<PathBuf, Failure> {
     )))
 }
 
-/// Collects the Jepsen histories below `dir`, recursively.
-fn find_below(dir: &Path, depth: u32, found: &mut Vec<PathBuf>) {
-    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
-    for entry in entries {
-        let path = entry.path();
-        if found.len() >= FOUND_MAX {
-            return;
-        }
-        if path.is_dir() && depth > 0 {
-            find_below(&path, depth - 1, found);
-        } else if path.ends_with(FILE_NAMES[0]) {
-            found.push(path);
-        }
-    }
+/// Returns the Jepsen histories below `dir`.
+fn find_below(dir: &Path) -> Vec<PathBuf> {
+    let entries = WalkDir::new(dir)
+        .follow_links(true)
+        .max_depth(6)
+        .into_iter();
+    let paths = entries.flatten().map(walkdir::DirEntry::into_path);
+    let histories = paths.filter(|path| path.ends_with(FILE_NAMES[0]));
+    histories.take(FOUND_MAX).collect()
 }

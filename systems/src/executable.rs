@@ -7,9 +7,10 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use keyquake_cluster::Elf;
+
 use crate::system::SystemError;
 
-/// Linkers put the path of the dynamic loader in the first page.
 const HEADER_BYTES: u64 = 4096;
 
 /// Returns the absolute path of a file that has an execute bit.
@@ -30,7 +31,7 @@ pub(crate) fn check_format(path: &Path) -> Result<(), SystemError> {
     File::open(path)
         .and_then(|file| file.take(HEADER_BYTES).read_to_end(&mut header))
         .map_err(|error| bad(path, error))?;
-    match incompatibility(&header) {
+    match incompatibility(path, &header) {
         Some(reason) if probe(path).is_err() => Err(bad(path, reason)),
         _ => Ok(()),
     }
@@ -58,7 +59,7 @@ fn probe(path: &Path) -> io::Result<()> {
 }
 
 /// Returns the reason why a file with this header cannot run natively.
-fn incompatibility(header: &[u8]) -> Option<String> {
+fn incompatibility(path: &Path, header: &[u8]) -> Option<String> {
     let foreign = |platform: &str| {
         Some(format!(
             "it was built for {platform}, but this host is Linux {ARCH}"
@@ -72,13 +73,13 @@ fn incompatibility(header: &[u8]) -> Option<String> {
     let first_line = text.split('\n').next().unwrap_or_default();
     match header {
         [] => Some("it is empty".to_owned()),
-        [0x7f, b'E', b'L', b'F', ..] => match elf_architecture(header) {
+        [0x7f, b'E', b'L', b'F', ..] => match Elf::read(path).ok()? {
             None => Some("it is truncated".to_owned()),
-            Some(ARCH) => text
-                .split('\0')
-                .filter(|string| string.contains("/ld-"))
-                .find_map(|string| missing("dynamic loader", &string[string.find('/')?..])),
-            Some(other) => foreign(&format!("Linux {other}")),
+            Some(Elf {
+                architecture: ARCH,
+                loader,
+            }) => missing("dynamic loader", loader?.to_str()?),
+            Some(elf) => foreign(&format!("Linux {}", elf.architecture)),
         },
         // Mach-O, in which the CPU type follows the magic number.
         [0xcf, 0xfa, 0xed, 0xfe, 7, ..] => foreign("macOS x86_64"),
@@ -93,25 +94,4 @@ fn incompatibility(header: &[u8]) -> Option<String> {
         [b'M', b'Z', ..] => foreign("Windows"),
         _ => Some("it is neither a Linux binary nor a script, and may be an archive".to_owned()),
     }
-}
-
-/// Returns an ELF header's `e_machine` in the spelling of [`ARCH`].
-fn elf_architecture(header: &[u8]) -> Option<&'static str> {
-    let bytes = [*header.get(18)?, *header.get(19)?];
-    let is_big_endian = header[5] == 2;
-    let machine = if is_big_endian {
-        u16::from_be_bytes(bytes)
-    } else {
-        u16::from_le_bytes(bytes)
-    };
-    Some(match machine {
-        3 => "x86",
-        21 => "powerpc64",
-        22 => "s390x",
-        40 => "arm",
-        62 => "x86_64",
-        183 => "aarch64",
-        243 => "riscv64",
-        _ => "on another architecture",
-    })
 }

@@ -68,20 +68,14 @@ fn explains_why_the_program_of_a_store_file_cannot_run() {
     scene.file("store/notes.toml", STORE);
     let run = "run --system store/notes.toml --faults none --network loopback";
     expect(&scene, run, 2, "store/./server: No such file");
-    // The header is incomplete, so that no emulator on the host accepts it.
-    let elf = |machine: u8| {
-        [
-            b"\x7fELF",
-            &[0; 14][..],
-            &[machine, 0],
-            b"/lib/ld-none.so\0",
-        ]
-        .concat()
-    };
-    let native = if ARCH == "aarch64" { 183 } else { 62 };
+    let (mut foreign, mut without_loader) = [(); 2].map(|()| fs::read("/bin/true").unwrap()).into();
+    // No emulator on the host accepts a 64-bit binary for 32-bit ARM.
+    foreign[18] = 40;
+    let loader = memchr::memmem::find(&without_loader, b"/ld-").unwrap();
+    without_loader[loader..][..6].copy_from_slice(b"/none\0");
     for (content, reason) in [
-        (&elf(40)[..], "built for Linux arm, but"),
-        (&elf(native), "loader \"/lib/ld-none.so\" does not exist"),
+        (&foreign[..], "built for Linux arm, but"),
+        (&without_loader, "/none\" does not exist"),
         (b"\x1f\x8b\x08\0", "may be an archive"),
         (b"#!/bin/sh\r\n", "interpreter \"/bin/sh\\r\""),
         (b"", "it is empty"),

@@ -4,11 +4,9 @@
 //! the files that the adapter's command names. A host with other versions of those libraries therefore starts over. An
 //! image is identified by its layers and its runtime configuration.
 
-use std::fs::File;
-use std::io::Read;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
+use keyquake_cluster::libraries_of;
 use keyquake_docker::{Engine, ImageContent, ImageSource};
 use keyquake_findings::stable_hash;
 use keyquake_plan::Programs;
@@ -111,31 +109,21 @@ pub fn image(name: &str) -> Option<ImageContent> {
 
 /// Returns `NAME=DIGEST` for the shared libraries that a binary loads when it starts, or `None` if they are unknown.
 fn libraries(binary: &Path) -> Option<Vec<String>> {
-    let mut magic = [0; 4];
-    File::open(binary).ok()?.read_exact(&mut magic).ok()?;
-    if magic != *b"\x7fELF" {
-        return Some(Vec::new());
+    let mut parts = Vec::new();
+    for path in libraries_of(binary).ok()? {
+        let name = path.file_name()?.to_string_lossy();
+        let is_loader = name.starts_with("ld-");
+        if !is_loader && !HOST_LIBRARIES.contains(&name.split('.').next()?) {
+            parts.push(format!("{name}={}", digest_file(&path).ok()?));
+        }
     }
-    // For a static binary, `ldd` fails and lists nothing.
-    let output = Command::new("ldd")
-        .arg(binary.canonicalize().ok()?)
-        .output()
-        .ok()?;
-    let listing = String::from_utf8_lossy(&output.stdout);
-    listing
-        .lines()
-        .filter_map(|line| line.trim().split_once(" => "))
-        .filter(|(name, _)| !HOST_LIBRARIES.contains(&name.split('.').next().unwrap_or_default()))
-        .map(|(name, place)| {
-            let (path, _address) = place.rsplit_once(" (")?;
-            Some(format!("{name}={}", digest_file(Path::new(path)).ok()?))
-        })
-        .collect()
+    Some(parts)
 }
 
 #[cfg(test)]
 mod tests {
     use std::fs;
+    use std::process::Command;
 
     use keyquake_trials::binaries::parse;
 

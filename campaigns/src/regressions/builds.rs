@@ -13,6 +13,7 @@ use jiff::Timestamp;
 use keyquake_docker::ImageSource;
 use keyquake_findings::stable_hash;
 use keyquake_plan::Programs;
+use keyquake_results::write_atomically;
 use keyquake_runner::with_causes;
 use keyquake_systems::SystemName;
 use keyquake_trials::binaries::own_digest;
@@ -239,9 +240,10 @@ impl KeptBuilds {
         self.current.tested_until = clock::timestamp();
         let (dir, last) = (self.dir.join(location), self.dir.join(LAST));
         let store = || {
-            let partial = dir.join(MANIFEST).with_extension("part");
-            fs::write(&partial, serde_json::to_vec_pretty(&self.current)?)?;
-            fs::rename(partial, dir.join(MANIFEST))?;
+            write_atomically(
+                &dir.join(MANIFEST),
+                &serde_json::to_vec_pretty(&self.current)?,
+            )?;
             if location == NEXT {
                 remove(&last)?;
                 fs::rename(&dir, &last)?;

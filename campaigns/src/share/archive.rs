@@ -8,6 +8,7 @@ use anyhow::{Context, bail};
 use keyquake_record::facts_path;
 use keyquake_results::{DATA, RunDir};
 use tar::{Archive, Builder, EntryType};
+use walkdir::WalkDir;
 
 /// The zstd compression level.
 const LEVEL: i32 = 1;
@@ -61,15 +62,11 @@ pub fn pack(run: &RunDir, part: RunPart, to: &Path) -> anyhow::Result<()> {
 }
 
 fn add(archive: &mut Builder<impl Write>, root: &Path, name: &Path) -> anyhow::Result<()> {
-    let path = root.join(name);
-    let kind = fs::symlink_metadata(&path)?.file_type();
-    if kind.is_dir() {
-        archive.append_dir(name, &path)?;
-        for entry in fs::read_dir(&path)? {
-            add(archive, root, &name.join(entry?.file_name()))?;
+    for entry in WalkDir::new(root.join(name)).follow_root_links(false) {
+        let entry = entry?;
+        if entry.file_type().is_dir() || entry.file_type().is_file() {
+            archive.append_path_with_name(entry.path(), entry.path().strip_prefix(root)?)?;
         }
-    } else if kind.is_file() {
-        archive.append_path_with_name(&path, name)?;
     }
     Ok(())
 }

@@ -5,6 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use keyquake_cluster::OwnCgroup;
+
 /// A memory limit of at least this many bytes means that there is no limit.
 const NO_LIMIT: u64 = 1 << 60;
 
@@ -28,15 +30,6 @@ pub struct CpuQuota {
     pub used: Duration,
 }
 
-/// A mounted cgroup hierarchy.
-struct Hierarchy {
-    /// `None` for cgroup v2, where a single hierarchy has all controllers.
-    controllers: Option<Vec<String>>,
-    /// The cgroup that is visible at the mount point.
-    root: String,
-    mount: PathBuf,
-}
-
 impl OwnCgroups {
     pub fn find() -> OwnCgroups {
         OwnCgroups::below(Path::new("/"))
@@ -44,33 +37,18 @@ impl OwnCgroups {
 
     /// Reads the cgroups from a file system tree at `root`.
     fn below(root: &Path) -> OwnCgroups {
-        let read = |name: &str| fs::read_to_string(root.join("proc/self").join(name));
-        let mounts = read("mountinfo").unwrap_or_default();
-        let mounts: Vec<Hierarchy> = mounts.lines().filter_map(Hierarchy::parse).collect();
-        let mut own = OwnCgroups::default();
-        // Lines look like "4:memory:/a/b" in cgroup v1, and "0::/a/b" in v2.
-        for line in read("cgroup").unwrap_or_default().lines() {
-            let mut fields = line.splitn(3, ':').skip(1);
-            let (Some(controllers), Some(group)) = (fields.next(), fields.next()) else {
-                continue;
-            };
-            let controllers: Vec<&str> = controllers.split(',').collect();
-            let Some(mount) = mounts.iter().find(|mount| mount.has(&controllers)) else {
-                continue;
-            };
-            let dirs = mount.dirs(root, group);
-            let is_unified = mount.controllers.is_none();
-            for (controller, all) in [
-                ("cpu", &mut own.quotas),
-                ("cpuacct", &mut own.usages),
-                ("memory", &mut own.memory),
-            ] {
-                if is_unified || controllers.contains(&controller) {
-                    all.extend(dirs.iter().cloned());
-                }
-            }
+        let all = OwnCgroup::all(root).unwrap_or_default();
+        let dirs = |controller: &str| {
+            let groups = all
+                .iter()
+                .filter(|group| group.is_v2() || group.has_v1(controller));
+            groups.flat_map(|group| group.dirs.clone()).collect()
+        };
+        OwnCgroups {
+            quotas: dirs("cpu"),
+            usages: dirs("cpuacct"),
+            memory: dirs("memory"),
         }
-        own
     }
 
     /// Returns the cgroups that have a CPU quota.
@@ -109,45 +87,6 @@ impl CpuQuota {
         let before = before.iter().find(|before| before.group == self.group)?;
         let used = self.used.saturating_sub(before.used).as_secs_f64();
         Some(used / (self.cpus * elapsed.as_secs_f64()).max(1e-9))
-    }
-}
-
-impl Hierarchy {
-    /// Parses a line of `mountinfo`, such as `36 32 0:33 / /sys/fs/cgroup/memory rw - cgroup cgroup rw,memory`.
-    fn parse(line: &str) -> Option<Hierarchy> {
-        let (mount_fields, kind) = line.split_once(" - ")?;
-        let mut mount_fields = mount_fields.split(' ').skip(3);
-        let (root, mount) = (mount_fields.next()?, mount_fields.next()?);
-        let mut kind = kind.split(' ');
-        let controllers = match kind.next()? {
-            "cgroup2" => None,
-            "cgroup" => Some(kind.nth(1)?.split(',').map(str::to_owned).collect()),
-            _ => return None,
-        };
-        Some(Hierarchy {
-            controllers,
-            root: root.to_owned(),
-            mount: PathBuf::from(mount),
-        })
-    }
-
-    fn has(&self, controllers: &[&str]) -> bool {
-        match &self.controllers {
-            None => controllers == [""],
-            Some(own) => own.iter().any(|one| controllers.contains(&&**one)),
-        }
-    }
-
-    /// Returns the directories of a cgroup and all its ancestors, innermost first.
-    fn dirs(&self, root: &Path, group: &str) -> Vec<PathBuf> {
-        let mount = root.join(self.mount.strip_prefix("/").unwrap_or(&self.mount));
-        // A container sees its own cgroup at the mount point.
-        let below = Path::new(group)
-            .strip_prefix(&self.root)
-            .unwrap_or(Path::new(""));
-        let mut dirs: Vec<PathBuf> = below.ancestors().map(|one| mount.join(one)).collect();
-        dirs.retain(|dir| dir.is_dir());
-        dirs
     }
 }
 

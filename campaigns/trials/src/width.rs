@@ -4,6 +4,9 @@ use std::fs;
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
+use procfs::process::Status;
+use procfs::{Current, FromRead, Meminfo};
+
 use super::own_limits::{CpuQuota, OwnCgroups};
 
 /// The maximum number of concurrent trials when adapting to the load. With more clusters, the shared disks and the
@@ -170,12 +173,15 @@ impl CpuTimes {
     /// Reads `/proc/stat`. If it is missing, returns zeros, and only memory limits the number of trials.
     fn read() -> CpuTimes {
         let text = fs::read_to_string("/proc/stat").unwrap_or_default();
-        let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-        CpuTimes::parse(&text, &allowed_cpus(&status))
+        // Batch systems restrict each job to a subset of the CPUs.
+        let status = Status::from_file("/proc/self/status").ok();
+        let allowed = status.and_then(|status| status.cpus_allowed_list);
+        CpuTimes::parse(&text, &allowed.unwrap_or_default())
     }
 
-    /// Sums the lines of `/proc/stat` for the `allowed` CPUs.
-    fn parse(stat: &str, allowed: &[RangeInclusive<usize>]) -> CpuTimes {
+    /// Sums the lines of `/proc/stat` for the `allowed` ranges of CPUs. `procfs` omits the CPU numbers, which have gaps
+    /// if a CPU is offline.
+    fn parse(stat: &str, allowed: &[(u32, u32)]) -> CpuTimes {
         let mut sum = CpuTimes::default();
         for line in stat.lines() {
             let mut tokens = line.split_whitespace();
@@ -183,7 +189,11 @@ impl CpuTimes {
                 .next()
                 .and_then(|name| name.strip_prefix("cpu"))
                 .and_then(|number| number.parse().ok());
-            if !number.is_some_and(|number| allowed.iter().any(|range| range.contains(&number))) {
+            if !number.is_some_and(|number| {
+                allowed
+                    .iter()
+                    .any(|&(first, last)| (first..=last).contains(&number))
+            }) {
                 continue;
             }
             // The columns are user, nice, system, idle, iowait, irq, softirq and steal.
@@ -205,30 +215,10 @@ impl CpuTimes {
     }
 }
 
-/// Parses the CPUs that a process may use, such as "0-3,7", from its `/proc/self/status`. Batch systems restrict each
-/// job to a subset of the CPUs.
-fn allowed_cpus(status: &str) -> Vec<RangeInclusive<usize>> {
-    let mut lines = status.lines();
-    let list = lines.find_map(|line| line.strip_prefix("Cpus_allowed_list:"));
-    let ranges = list
-        .unwrap_or_default()
-        .trim()
-        .split(',')
-        .filter_map(|range| {
-            let (first, last) = range.split_once('-').unwrap_or((range, range));
-            Some(first.parse().ok()?..=last.parse().ok()?)
-        });
-    ranges.collect()
-}
-
 /// Returns the fraction of the host's memory that is available.
 fn free_memory() -> Option<f64> {
-    let text = fs::read_to_string("/proc/meminfo").ok()?;
-    let number = |name: &str| -> Option<f64> {
-        let line = text.lines().find_map(|line| line.strip_prefix(name))?;
-        line.trim().strip_suffix("kB")?.trim().parse().ok()
-    };
-    Some(number("MemAvailable:")? / number("MemTotal:")?)
+    let memory = Meminfo::current().ok()?;
+    Some(memory.mem_available? as f64 / memory.mem_total as f64)
 }
 
 #[cfg(test)]
@@ -268,14 +258,13 @@ mod tests {
                     cpu0 10 0 0 90 0 0 0 0 0 0\n\
                     cpu1 50 0 0 50 0 0 0 0 0 0\n\
                     cpu2 90 0 0 0 10 0 0 0 0 0\nintr 1\n";
-        let busy = |list: &str| {
-            let allowed = allowed_cpus(&format!("Name:\tx\nCpus_allowed_list:\t{list}\n"));
-            let times = CpuTimes::parse(stat, &allowed);
+        let busy = |allowed: &[(u32, u32)]| {
+            let times = CpuTimes::parse(stat, allowed);
             (times.busy, times.all)
         };
-        assert_eq!(busy("0-2"), (150, 300));
-        assert_eq!(busy("0,2"), (100, 200));
-        assert_eq!(busy("1"), (50, 100));
+        assert_eq!(busy(&[(0, 2)]), (150, 300));
+        assert_eq!(busy(&[(0, 0), (2, 2)]), (100, 200));
+        assert_eq!(busy(&[(1, 1)]), (50, 100));
     }
 
     #[test]

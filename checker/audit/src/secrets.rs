@@ -62,8 +62,7 @@ pub(crate) fn spellings_of_text(name: &str, text: &str) -> Vec<Secret> {
 
 /// Decodes a key from hex or base64.
 pub(crate) fn decode_text(text: &str) -> Option<Vec<u8>> {
-    let byte = |at: usize| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
-    let of_hex: Option<Vec<u8>> = (0..text.len()).step_by(2).map(byte).collect();
+    let of_hex = hex::decode(text).ok();
     of_hex.or_else(|| STANDARD_NO_PAD.decode(text.trim_end_matches('=')).ok())
 }
 

@@ -1,10 +1,11 @@
 //! Locates the system call wrapper of the Go runtime. Go code that calls `unix.ClockGettime` reads the clock through
 //! this wrapper and bypasses the vDSO.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::os::unix::fs::FileExt;
 
 use memchr::memmem;
+use procfs::process::{MMapPath, MemoryMap};
 
 /// The machine code of `internal/runtime/syscall.Syscall6` up to its first branch, as compiled since Go 1.19.
 const CODE: [u8; 21] = [
@@ -22,12 +23,13 @@ const SEARCHED: u64 = 1 << 20;
 
 /// Returns the address of the wrapper in a process, or `None` if the process does not run a Go binary.
 pub fn system_call(process: i32, memory: &File) -> Option<u64> {
-    let maps = fs::read_to_string(format!("/proc/{process}/maps")).ok()?;
-    let is_code = |line: &&str| line.contains(" r-xp ") && line.contains('/');
-    let (range, _) = maps.lines().find(is_code)?.split_once(' ')?;
-    let (start, end) = range.split_once('-')?;
-    let [start, end] = [start, end].map(|address| u64::from_str_radix(address, 16));
-    let (start, end) = (start.ok()?, end.ok()?);
+    let is_code =
+        |map: &MemoryMap| map.perms.as_str() == "r-xp" && matches!(map.pathname, MMapPath::Path(_));
+    let (start, end) = crate::vdso::maps(process)
+        .ok()?
+        .into_iter()
+        .find(is_code)?
+        .address;
     let mut code = vec![0; (end - start).min(SEARCHED) as usize];
     memory.read_exact_at(&mut code, start).ok()?;
     Some(start + memmem::find(&code, &CODE)? as u64)

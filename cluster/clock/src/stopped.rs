@@ -12,6 +12,8 @@ use libc::user_regs_struct as Registers;
 use nix::errno::Errno;
 use nix::sys::ptrace::{self, Options};
 use nix::unistd::Pid;
+use procfs::FromRead;
+use procfs::process::Stat;
 
 use crate::ClockError;
 
@@ -223,10 +225,6 @@ fn wait_for_stop(process: i32, thread: i32, deadline: Instant) -> Result<Option<
 }
 
 fn has_exited(process: i32, thread: i32) -> bool {
-    let stat = fs::read_to_string(format!("/proc/{process}/task/{thread}/stat"));
-    let state = stat.ok().and_then(|stat| {
-        let (_, rest) = stat.rsplit_once(')')?;
-        rest.trim_start().chars().next()
-    });
-    state.is_none_or(|state| matches!(state, 'Z' | 'X'))
+    let stat = Stat::from_file(format!("/proc/{process}/task/{thread}/stat"));
+    stat.map_or(true, |stat| matches!(stat.state, 'Z' | 'X'))
 }

@@ -1,11 +1,13 @@
 //! Locates the clock functions in the vDSO of a process.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
 use object::{Object, ObjectSymbol};
+use procfs::FromRead;
+use procfs::process::{MMapPath, MemoryMaps};
 
 use crate::ClockError;
 use crate::functions::{JUMP, NAMES};
@@ -22,10 +24,11 @@ pub struct Vdso {
 impl Vdso {
     pub fn of(process: i32, memory: &File) -> Result<Vdso, ClockError> {
         let failed = |error| ClockError::Io(process, error);
-        let maps = fs::read_to_string(format!("/proc/{process}/maps")).map_err(failed)?;
-        let range = maps.lines().find_map(range_of_vdso);
+        let mut maps = maps(process).map_err(failed)?.into_iter();
         let none = || ClockError::NoFunctions(process);
-        let range = range.ok_or_else(none)?;
+        let vdso = maps.find(|map| map.pathname == MMapPath::Vdso);
+        let (start, end) = vdso.ok_or_else(none)?.address;
+        let range = start..end;
         let mut image = vec![0; (range.end - range.start) as usize];
         memory
             .read_exact_at(&mut image, range.start)
@@ -38,11 +41,9 @@ impl Vdso {
     }
 }
 
-fn range_of_vdso(line: &str) -> Option<Range<u64>> {
-    let (range, _) = line.strip_suffix("[vdso]")?.split_once(' ')?;
-    let (start, end) = range.split_once('-')?;
-    let [start, end] = [start, end].map(|address| u64::from_str_radix(address, 16));
-    Some(start.ok()?..end.ok()?)
+/// Returns the memory mappings of a process.
+pub fn maps(process: i32) -> io::Result<MemoryMaps> {
+    MemoryMaps::from_file(format!("/proc/{process}/maps")).map_err(io::Error::other)
 }
 
 /// Returns the offsets of the clock functions, or `None` if one is missing or too short to hold a jump.
@@ -81,7 +82,6 @@ mod tests {
         for function in vdso.functions {
             assert!(vdso.range.contains(&function));
         }
-        assert!(range_of_vdso("7f00-7f10 r-xp 00000000 00:00 0    [heap]").is_none());
         assert!(functions(b"\x7fELF").is_none());
     }
 }

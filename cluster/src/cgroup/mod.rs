@@ -5,6 +5,7 @@
 //! recorded in the heal journal.
 
 mod group;
+mod own;
 mod parent;
 
 use std::collections::BTreeMap;
@@ -16,6 +17,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 pub(crate) use group::Group;
+pub use own::OwnCgroup;
 use parent::{ParentGroup, Version};
 
 use crate::journal::{Journal, JournalError, Undo, UndoId};

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use nix::unistd::{AccessFlags, access};
 
-use super::CgroupError;
+use super::{CgroupError, OwnCgroup};
 
 const CONTROLLERS: [&str; 2] = ["cpu", "memory"];
 
@@ -31,16 +31,15 @@ pub(super) struct ParentGroup {
 impl ParentGroup {
     /// Finds the parent cgroups and checks that they are writable, without creating anything.
     pub(super) fn find() -> Result<ParentGroup, CgroupError> {
-        let read = |path: &str| {
-            fs::read_to_string(path).map_err(|source| CgroupError::Io {
-                what: "read",
-                path: path.into(),
-                source,
-            })
-        };
-        let mounts = mounts(&read("/proc/self/mountinfo")?);
-        let own = read("/proc/self/cgroup")?;
-        let [cpu, memory] = CONTROLLERS.map(|controller| version_one(&mounts, &own, controller));
+        let own = OwnCgroup::all(Path::new("/")).map_err(|source| CgroupError::Io {
+            what: "read",
+            path: "/proc/self/cgroup".into(),
+            source,
+        })?;
+        let [cpu, memory] = CONTROLLERS.map(|controller| {
+            let group = own.iter().find(|group| group.has_v1(controller))?;
+            group.dirs.first().cloned()
+        });
         if let (Some(cpu), Some(memory)) = (cpu, memory) {
             for dir in [&cpu, &memory] {
                 writable(dir)?;
@@ -51,7 +50,8 @@ impl ParentGroup {
                 memory,
             });
         }
-        let dir = version_two(&mounts, &own)?;
+        let unified = own.iter().find(|group| group.is_v2());
+        let dir = version_two(unified.map_or(&[], |group| &group.dirs))?;
         Ok(ParentGroup {
             version: Version::Two,
             cpu: dir.clone(),
@@ -60,98 +60,28 @@ impl ParentGroup {
     }
 }
 
-#[derive(Debug, PartialEq, Eq)]
-struct Mount {
-    version: Version,
-    /// The cgroup at the root of the mount.
-    root: PathBuf,
-    point: PathBuf,
-    /// The mount options, which in v1 include the controllers.
-    options: Vec<String>,
-}
-
-fn mounts(mountinfo: &str) -> Vec<Mount> {
-    mountinfo.lines().filter_map(mount).collect()
-}
-
-/// Parses a line of `/proc/self/mountinfo`. Returns `None` unless it is a cgroup mount.
-fn mount(line: &str) -> Option<Mount> {
-    let (fields, kind) = line.split_once(" - ")?;
-    let mut fields = fields.split(' ').skip(3);
-    let (root, point) = (fields.next()?, fields.next()?);
-    let mut kind = kind.split(' ');
-    let version = match kind.next()? {
-        "cgroup" => Version::One,
-        "cgroup2" => Version::Two,
-        _ => return None,
-    };
-    Some(Mount {
-        version,
-        root: root.into(),
-        point: point.into(),
-        options: kind.nth(1)?.split(',').map(str::to_owned).collect(),
-    })
-}
-
-/// Returns the directory of this process's cgroup in a mount, or the mount point if the cgroup is outside the mount.
-fn own_cgroup_dir(mount: &Mount, own: &str) -> PathBuf {
-    let below = Path::new(own).strip_prefix(&mount.root);
-    let dir = below.map_or_else(|_| mount.point.clone(), |below| mount.point.join(below));
-    if dir.is_dir() {
-        dir
-    } else {
-        mount.point.clone()
-    }
-}
-
-/// Returns the cgroup path from the matching line of `/proc/self/cgroup`, such as `4:cpu,cpuacct:/a/b`.
-fn own_path(own: &str, is: impl Fn(&str) -> bool) -> Option<&str> {
-    own.lines().find_map(|line| {
-        let (_, line) = line.split_once(':')?;
-        let (controllers, path) = line.split_once(':')?;
-        is(controllers).then_some(path)
-    })
-}
-
-fn version_one(mounts: &[Mount], own: &str, controller: &str) -> Option<PathBuf> {
-    let mount = mounts.iter().find(|mount| {
-        mount.version == Version::One && mount.options.iter().any(|option| option == controller)
-    })?;
-    let path = own_path(own, |controllers| {
-        controllers.split(',').any(|option| option == controller)
-    })?;
-    Some(own_cgroup_dir(mount, path))
-}
-
 /// Walks up from this process's own cgroup and returns the first cgroup that can enable the `cpu` and `memory`
 /// controllers for its children.
-fn version_two(mounts: &[Mount], own: &str) -> Result<PathBuf, CgroupError> {
+fn version_two(dirs: &[PathBuf]) -> Result<PathBuf, CgroupError> {
     let none = |why: &str| CgroupError::None {
         why: why.to_owned(),
     };
-    let mount = mounts
-        .iter()
-        .find(|mount| mount.version == Version::Two)
+    let top = dirs
+        .last()
         .ok_or_else(|| none("neither cgroup v1 (with cpu and memory) nor cgroup v2 is mounted"))?;
-    if !lists(&mount.point.join("cgroup.controllers")) {
+    if !lists(&top.join("cgroup.controllers")) {
         return Err(none(
             "cgroup v2 is mounted, but its cpu or memory controller is missing",
         ));
     }
-    let own =
-        own_path(own, str::is_empty).ok_or_else(|| none("this process is not in a v2 cgroup"))?;
-    let dir = own_cgroup_dir(mount, own);
     let mut refusal = None;
-    for dir in dir.ancestors() {
+    for dir in dirs {
         match usable(dir) {
             Ok(()) => return Ok(dir.to_owned()),
             // Prefer reporting a missing controller over a permission error from an ancestor cgroup, which is less
             // useful.
             Err(_) if matches!(refusal, Some(CgroupError::None { .. })) => {}
             Err(error) => refusal = Some(error),
-        }
-        if dir == mount.point {
-            break;
         }
     }
     Err(refusal.unwrap_or_else(|| none("this process has no writable parent cgroup")))
@@ -215,51 +145,6 @@ fn writable(path: &Path) -> Result<(), CgroupError> {
 mod tests {
     use super::*;
 
-    const MOUNTS: &str = "\
-24 18 0:22 / /sys rw - sysfs sysfs rw
-25 24 0:23 / /sys/fs/cgroup rw - tmpfs tmpfs rw,mode=755
-26 25 0:24 /docker/ab /sys/fs/cgroup/cpu,cpuacct rw - cgroup cgroup rw,cpu,cpuacct
-27 25 0:25 / /sys/fs/cgroup/memory rw master:1 - cgroup cgroup rw,memory
-28 25 0:26 / /sys/fs/cgroup/unified rw - cgroup2 cgroup2 rw,nsdelegate
-";
-
-    fn mount_at(version: Version, root: &str, point: &Path) -> Mount {
-        Mount {
-            version,
-            root: root.into(),
-            point: point.into(),
-            options: vec![],
-        }
-    }
-
-    #[test]
-    fn parses_cgroup_mounts() {
-        let found = mounts(MOUNTS);
-        assert_eq!(found.len(), 3);
-        assert_eq!(found[0].root, Path::new("/docker/ab"));
-        assert_eq!(found[0].point, Path::new("/sys/fs/cgroup/cpu,cpuacct"));
-        assert!(found[0].options.contains(&"cpu".to_owned()));
-        assert_eq!(found[2].version, Version::Two);
-    }
-
-    #[test]
-    fn resolves_own_cgroup_in_mount() {
-        let dir = tempfile::tempdir().unwrap();
-        fs::create_dir_all(dir.path().join("inner")).unwrap();
-        let mount = mount_at(Version::One, "/docker/ab", dir.path());
-        let resolve = |own| own_cgroup_dir(&mount, own);
-        assert_eq!(resolve("/docker/ab/inner"), dir.path().join("inner"));
-        assert_eq!(resolve("/docker/ab"), dir.path());
-        // A cgroup that is outside the mount, or that no longer exists, resolves to the mount point.
-        assert_eq!(resolve("/elsewhere"), dir.path());
-        let own = "4:memory:/m\n3:cpu,cpuacct:/c\n0::/u\n";
-        assert_eq!(
-            own_path(own, |c| c.split(',').any(|c| c == "cpu")),
-            Some("/c")
-        );
-        assert_eq!(own_path(own, str::is_empty), Some("/u"));
-    }
-
     /// Creates a directory that looks like a v2 cgroup.
     fn group(dir: &Path, enabled: &str, procs: &str) {
         fs::create_dir_all(dir).unwrap();
@@ -279,18 +164,18 @@ mod tests {
     fn v2_picks_nearest_cgroup_without_processes() {
         let dir = tempfile::tempdir().unwrap();
         let top = dir.path();
-        let mounts = [mount_at(Version::Two, "/", top)];
         root_group(top, "memory cpu\n", "1\n");
         group(&top.join("slice"), "", "");
         group(&top.join("slice/scope"), "", "7\n");
-        let parent = || version_two(&mounts, "0::/slice/scope\n").unwrap();
+        let dirs = [top.join("slice/scope"), top.join("slice"), top.to_owned()];
+        let parent = || version_two(&dirs).unwrap();
         assert_eq!(parent(), top.join("slice"));
         group(&top.join("slice"), "", "8\n");
         assert_eq!(parent(), top);
         group(&top.join("slice/scope"), "cpu memory", "");
         assert_eq!(parent(), top.join("slice/scope"));
         fs::write(top.join("cgroup.controllers"), "hugetlb\n").unwrap();
-        let error = version_two(&mounts, "0::/slice/scope\n").unwrap_err();
+        let error = version_two(&dirs).unwrap_err();
         assert!(
             error.to_string().contains("controller is missing"),
             "{error}"
@@ -300,9 +185,8 @@ mod tests {
     #[test]
     fn container_root_is_not_root_cgroup() {
         let dir = tempfile::tempdir().unwrap();
-        let mounts = [mount_at(Version::Two, "/", dir.path())];
         group(dir.path(), "", "1\n7\n");
-        let error = version_two(&mounts, "0::/\n").unwrap_err();
+        let error = version_two(&[dir.path().to_owned()]).unwrap_err();
         assert!(error.to_string().contains("has processes"), "{error}");
     }
 
@@ -310,12 +194,11 @@ mod tests {
     fn skips_or_reports_cgroup_without_controllers() {
         let dir = tempfile::tempdir().unwrap();
         let top = dir.path();
-        let mounts = [mount_at(Version::Two, "/", top)];
         root_group(top, "memory pids", "1\n");
         // By default, systemd does not delegate the `cpu` controller to a user's cgroups.
         group(&top.join("user"), "", "");
         fs::write(top.join("user/cgroup.controllers"), "memory pids\n").unwrap();
-        let parent = || version_two(&mounts, "0::/user\n");
+        let parent = || version_two(&[top.join("user"), top.to_owned()]);
         assert_eq!(parent().unwrap(), top);
         // The root can no longer enable controllers for its children.
         fs::remove_file(top.join("cgroup.subtree_control")).unwrap();

@@ -9,6 +9,8 @@ use forgetful_disk::{DEVICE, force_unmount, mount_device};
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use serde::{Deserialize, Serialize};
 
+use crate::proc;
+
 /// The prefix of the source name of a run's mounts. It is followed by the run's marker.
 const PREFIX: &str = "keyquake-";
 
@@ -87,47 +89,16 @@ impl MountCall {
 
 /// Returns the mount points of a run's file systems that the text of a `mountinfo` file lists, newest first.
 pub fn mounts_of_run(mountinfo: &str, marker: &str) -> Vec<PathBuf> {
-    let mut found = points(mountinfo, &source(marker));
+    let own = proc::mounts(mountinfo).filter(|mount| {
+        matches!(&*mount.fs_type, "tmpfs" | "fuse") && mount.mount_source == Some(source(marker))
+    });
+    let mut found = Vec::from_iter(own.map(|mount| mount.mount_point));
     found.reverse();
     found
 }
 
 pub(super) fn source(marker: &str) -> String {
     format!("{PREFIX}{marker}")
-}
-
-fn points(mountinfo: &str, source: &str) -> Vec<PathBuf> {
-    let point = |line: &str| {
-        let (fields, kind) = line.split_once(" - ")?;
-        let mut kind = kind.split(' ');
-        let ours = ["tmpfs", "fuse"].contains(&kind.next()?) && plain(kind.next()?) == source;
-        let point = fields.split(' ').nth(4)?;
-        ours.then(|| PathBuf::from(plain(point)))
-    };
-    mountinfo.lines().filter_map(point).collect()
-}
-
-/// Decodes the octal escapes in a mountinfo field, such as `\040` for a space.
-fn plain(field: &str) -> String {
-    let mut bytes = Vec::with_capacity(field.len());
-    let mut rest = field.as_bytes();
-    while let Some((&first, tail)) = rest.split_first() {
-        let digits = tail
-            .get(..3)
-            .and_then(|digits| std::str::from_utf8(digits).ok());
-        let code = digits.and_then(|digits| u8::from_str_radix(digits, 8).ok());
-        match (first, code) {
-            (b'\\', Some(byte)) => {
-                bytes.push(byte);
-                rest = &tail[3..];
-            }
-            _ => {
-                bytes.push(first);
-                rest = tail;
-            }
-        }
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
 }
 
 #[cfg(test)]
@@ -140,12 +111,10 @@ mod tests {
 36 25 0:30 / /runs/a\\040b/disks/n1 rw shared:9 - tmpfs keyquake-r@1-2 rw,size=1024k
 37 25 0:30 /data /runs/a\\040b/nodes/n1 rw - tmpfs keyquake-r@1-2 rw,size=1024k
 38 25 0:31 / /runs/other rw - tmpfs keyquake-r@1-23 rw
-40 25 0:32 / /runs/fuse rw - fuse keyquake-r@1-2 rw
+40 25 0:32 / /runs/\\134040 rw - fuse keyquake-r@1-2 rw
 39 25 8:1 / /keyquake-r@1-2 rw - ext4 keyquake-r@1-2 rw
 ";
-        let found = points(mounts, &source("r@1-2"));
-        let wanted = ["/runs/a b/disks/n1", "/runs/a b/nodes/n1", "/runs/fuse"].map(PathBuf::from);
-        assert_eq!(found, wanted);
-        assert_eq!(plain("a\\134b\\"), "a\\b\\");
+        let wanted = ["/runs/\\040", "/runs/a b/nodes/n1", "/runs/a b/disks/n1"].map(PathBuf::from);
+        assert_eq!(mounts_of_run(mounts, "r@1-2"), wanted);
     }
 }

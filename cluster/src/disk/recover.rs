@@ -7,6 +7,8 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
+use walkdir::WalkDir;
+
 use super::ballast::refused;
 use super::mounts::{MountCall, Mounter};
 use super::power::FILES;
@@ -64,22 +66,25 @@ pub fn recover_disks(
 /// Recursively copies the contents of one directory into another.
 fn copy(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
-    for entry in fs::read_dir(from)? {
+    let mut dirs = Vec::new();
+    for entry in WalkDir::new(from).min_depth(1) {
         let entry = entry?;
-        let target = to.join(entry.file_name());
-        let kind = entry.file_type()?;
+        let (source, kind) = (entry.path(), entry.file_type());
+        let target = to.join(source.strip_prefix(from).map_err(io::Error::other)?);
         // An interrupted copy may have left a link or a read-only file.
         let _ = fs::remove_file(&target);
         if kind.is_dir() {
-            copy(&entry.path(), &target)?;
-            fs::set_permissions(&target, entry.metadata()?.permissions())?;
+            fs::create_dir_all(&target)?;
+            dirs.push((target, entry.metadata()?.permissions()));
         } else if kind.is_symlink() {
-            std::os::unix::fs::symlink(fs::read_link(entry.path())?, &target)?;
+            std::os::unix::fs::symlink(fs::read_link(source)?, &target)?;
         } else if kind.is_file() {
-            fs::copy(entry.path(), &target)?;
+            fs::copy(source, &target)?;
         }
     }
-    Ok(())
+    // A directory may be read-only, so its permissions are set after its contents.
+    let mut dirs = dirs.into_iter().rev();
+    dirs.try_for_each(|(dir, permissions)| fs::set_permissions(dir, permissions))
 }
 
 #[cfg(test)]

@@ -2,12 +2,14 @@
 //! at exactly that point.
 
 use std::fmt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use forgetful_disk::{Action, DiskResponse, Place, Watcher};
+use procfs::FromRead;
+use procfs::process::Status;
 use tokio::sync::oneshot;
 
 use super::failure::Failures;
@@ -329,18 +331,9 @@ fn has_pending_signal(pid: Option<u32>, signals: &[i32]) -> bool {
     let wanted = signals
         .iter()
         .fold(0, |all, signal| all | 1 << (signal - 1));
-    let status = pid.and_then(|pid| {
-        std::fs::read_to_string(Path::new("/proc").join(pid.to_string()).join("status")).ok()
-    });
-    let Some(status) = status else {
-        return true;
-    };
-    status.lines().any(|line| match line.split_once(":\t") {
-        Some(("SigPnd" | "ShdPnd", signals)) => {
-            u64::from_str_radix(signals, 16).is_ok_and(|signals| signals & wanted != 0)
-        }
-        Some(("State", state)) => state.starts_with(['Z', 'X']),
-        _ => false,
+    let status = pid.and_then(|pid| Status::from_file(format!("/proc/{pid}/status")).ok());
+    status.is_none_or(|status| {
+        (status.sigpnd | status.shdpnd) & wanted != 0 || status.state.starts_with(['Z', 'X'])
     })
 }
 

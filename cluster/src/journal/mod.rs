@@ -208,13 +208,13 @@ impl Journal {
     /// Records a node's initial process under the node's undo entry. The line is not synced because no process survives
     /// a host crash.
     pub fn started(&self, id: UndoId, pid: u32) -> Result<(), JournalError> {
-        let Ok(stat) = proc::stat(&format!("/proc/{pid}/stat")) else {
+        let Ok(stat) = proc::stat(pid) else {
             // The process has already exited.
             return Ok(());
         };
         let process = GroupLeader {
             pid,
-            started: stat.started,
+            started: stat.starttime,
         };
         let mut inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
         write(&mut inner.file, &Line::Started { id, process })

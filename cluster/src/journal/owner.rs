@@ -36,7 +36,7 @@ impl Owner {
         let pid = std::process::id();
         Ok(Self {
             pid,
-            started: proc::stat(&format!("/proc/{pid}/stat"))?.started,
+            started: proc::stat(pid)?.starttime,
             boot: fs::read_to_string("/proc/sys/kernel/random/boot_id")?
                 .trim()
                 .to_owned(),
@@ -56,8 +56,8 @@ impl Owner {
         if self.pid_namespace != here.pid_namespace {
             return OwnerState::OtherNamespace;
         }
-        match proc::stat(&format!("/proc/{}/stat", self.pid)) {
-            Ok(stat) if stat.started == self.started && !matches!(stat.state, 'Z' | 'X') => {
+        match proc::stat(self.pid) {
+            Ok(stat) if stat.starttime == self.started && !matches!(stat.state, 'Z' | 'X') => {
                 OwnerState::Alive
             }
             Ok(_) => OwnerState::Dead,

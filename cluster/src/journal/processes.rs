@@ -87,10 +87,10 @@ fn marked(
     let process = pidfd_open(pid).ok()?;
     let environment = match environment(pid, deadline) {
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-            let stat = proc::stat(&format!("/proc/{pid}/stat")).ok()?;
+            let stat = proc::stat(pid).ok()?;
             // Skip zombies, whose environment is also unreadable.
             let lives = !matches!(stat.state, 'Z' | 'X');
-            let node = leaders.get(&stat.group).filter(|_| lives)?;
+            let node = leaders.get(&stat.pgrp).filter(|_| lives)?;
             return Some((process, node.clone()));
         }
         environment => environment.ok()?,

@@ -310,7 +310,7 @@ impl Runtime for ProcessRuntime {
     }
 
     fn is_paused(&self, _node: &str, pid: u32) -> bool {
-        proc::stat(&format!("/proc/{pid}/stat")).is_ok_and(|stat| matches!(stat.state, 'T' | 't'))
+        proc::stat(pid).is_ok_and(|stat| matches!(stat.state, 'T' | 't'))
     }
 
     async fn control_clocks(

@@ -190,13 +190,10 @@ fn no_proxy() -> io::Error {
 
 /// Parses a MAC address such as `02:42:0a:4d:00:01`.
 fn parse_mac(text: &str) -> Option<Mac> {
-    let bytes = text
-        .trim()
-        .split(':')
-        .map(|byte| u8::from_str_radix(byte, 16))
-        .collect::<Result<Vec<_>, _>>()
-        .ok()?;
-    bytes.try_into().ok()
+    hex::decode(text.trim().replace(':', ""))
+        .ok()?
+        .try_into()
+        .ok()
 }
 
 #[cfg(test)]

@@ -108,8 +108,7 @@ impl ClientEnvironment {
             name: context.to_owned(),
             reason,
         };
-        let digest = Sha256::digest(context.as_bytes());
-        let dir: String = digest.iter().map(|byte| format!("{byte:02x}")).collect();
+        let dir = hex::encode(Sha256::digest(context));
         let config = self.config.as_deref().unwrap_or(Path::new("."));
         let path = config.join("contexts/meta").join(dir).join("meta.json");
         let text = fs::read(&path).map_err(|error| {
@@ -154,10 +153,7 @@ mod tests {
         let config = format!(r#"{{"auths": {{}}, "currentContext": "{current}"}}"#);
         fs::write(dir.path().join("config.json"), config).unwrap();
         for (name, host) in contexts {
-            let digest_hex: String = Sha256::digest(name.as_bytes())
-                .iter()
-                .map(|byte| format!("{byte:02x}"))
-                .collect();
+            let digest_hex = hex::encode(Sha256::digest(name));
             let digest_hex = dir.path().join("contexts/meta").join(digest_hex);
             fs::create_dir_all(&digest_hex).unwrap();
             let meta = format!(

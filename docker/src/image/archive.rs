@@ -81,11 +81,7 @@ pub(crate) fn archive(layer: &[u8], entrypoint: &str, names: &[ImageName]) -> io
 /// Returns the SHA-256 digest of the concatenation of `parts`.
 pub(crate) fn hex<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> String {
     let hasher = parts.into_iter().fold(Sha256::new(), Sha256::chain_update);
-    hasher
-        .finalize()
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect()
+    hex::encode(hasher.finalize())
 }
 
 fn inside(path: &Path) -> Option<&Path> {

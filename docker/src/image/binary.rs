@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::ffi::CStr;
 use std::fs;
+use std::io::Error;
 use std::os::raw::{c_int, c_void};
 use std::path::{Path, PathBuf};
 
-use keyquake_cluster::place_libraries;
+use keyquake_cluster::{Elf, libraries_of, place_libraries};
 
 use crate::error::{DockerError, io};
 
@@ -37,20 +38,24 @@ pub(crate) fn suite_files() -> Result<Files, DockerError> {
     Ok(files)
 }
 
-pub(crate) fn static_binary(path: &Path) -> Result<Files, DockerError> {
-    let bad = |reason: String| DockerError::BadProgram {
-        path: path.to_owned(),
-        reason,
+/// Returns a user's binary and the shared libraries that it loads on this host.
+pub(crate) fn app_files(path: &Path) -> Result<Files, DockerError> {
+    let read = || {
+        Elf::read(path)?.ok_or_else(|| {
+            Error::other(
+                "it is not an ELF file; build an image with it, and pass that with --image",
+            )
+        })?;
+        let mut files = Files::from([(PathBuf::from(APP), fs::read(path)?)]);
+        for (inside, library) in place_libraries(&libraries_of(path)?) {
+            files.insert(inside, fs::read(library)?);
+        }
+        Ok(files)
     };
-    let content = fs::read(path).map_err(|error| bad(error.to_string()))?;
-    match interpreter(&content) {
-        Ok(None) => Ok(Files::from([(PathBuf::from(APP), content)])),
-        Ok(Some(loader)) => Err(bad(format!(
-            "it is linked dynamically (with loader {loader}), but the image would have no libraries; link it \
-             statically (for Go, set CGO_ENABLED=0), or build an image yourself and pass it with --image"
-        ))),
-        Err(reason) => Err(bad(reason.to_owned())),
-    }
+    read().map_err(|error: Error| DockerError::BadProgram {
+        path: path.to_owned(),
+        reason: error.to_string(),
+    })
 }
 
 /// Returns the paths from which the shared objects of this process were loaded. A static executable has none.
@@ -82,37 +87,6 @@ fn libraries() -> Vec<PathBuf> {
     found
 }
 
-/// Returns the interpreter of a 64-bit ELF binary, or `None` if the binary is static.
-fn interpreter(elf: &[u8]) -> Result<Option<String>, &'static str> {
-    const SHORT: &str = "the file is truncated";
-    if elf.get(..4) != Some(b"\x7fELF") {
-        return Err("it is not an ELF file");
-    }
-    if elf.get(4..6) != Some(&[2, 1]) {
-        return Err("it is not a 64-bit little-endian binary");
-    }
-    let number = |at: usize, bytes: usize| -> Result<usize, &'static str> {
-        let raw = elf.get(at..at.saturating_add(bytes)).ok_or(SHORT)?;
-        let mut wide = [0; 8];
-        wide[..bytes].copy_from_slice(raw);
-        usize::try_from(u64::from_le_bytes(wide)).map_err(|_| SHORT)
-    };
-    const INTERP: usize = 3;
-    let (table, size, count) = (number(32, 8)?, number(54, 2)?, number(56, 2)?);
-    for index in 0..count {
-        let header = table.saturating_add(index * size);
-        if number(header, 4)? == INTERP {
-            let (offset, length) = (number(header + 8, 8)?, number(header + 32, 8)?);
-            let name = elf
-                .get(offset..offset.saturating_add(length))
-                .ok_or(SHORT)?;
-            let name = String::from_utf8_lossy(name);
-            return Ok(Some(name.trim_end_matches('\0').to_owned()));
-        }
-    }
-    Ok(None)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -120,29 +94,30 @@ mod tests {
     #[test]
     fn suite_files_include_loader() {
         let files = suite_files().unwrap();
-        let loader = interpreter(&files[Path::new(OWN)]).unwrap();
+        let loader = Elf::read(Path::new("/proc/self/exe"))
+            .unwrap()
+            .unwrap()
+            .loader;
         let shown: Vec<_> = files.keys().collect();
         match loader {
-            Some(loader) => assert!(files.contains_key(Path::new(&loader)), "{shown:?}"),
+            Some(loader) => assert!(files.contains_key(&loader), "{shown:?}"),
             None => assert_eq!(files.len(), 1, "{shown:?}"),
         }
     }
 
     #[test]
-    fn rejects_anything_but_static_binaries() {
-        let dir = tempfile::tempdir().unwrap();
-        let script = dir.path().join("script");
-        fs::write(&script, "#!/bin/sh\n").unwrap();
-        let error = static_binary(&script).unwrap_err().to_string();
-        assert!(error.contains("not an ELF file"), "{error}");
-        fs::write(&script, b"\x7fELF\x02\x01").unwrap();
-        let error = static_binary(&script).unwrap_err().to_string();
-        assert!(error.contains("truncated"), "{error}");
-        let error = static_binary(Path::new("/bin/sh")).unwrap_err().to_string();
-        assert!(
-            error.contains("linked dynamically") && error.contains("--image"),
-            "{error}"
-        );
-        assert!(static_binary(Path::new("/nowhere")).is_err());
+    fn accepts_only_elf_files_and_adds_their_libraries() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for content in ["#!/bin/sh\n", "\x7fELF\x02\x01"] {
+            fs::write(&file, content).unwrap();
+            let error = app_files(file.path()).unwrap_err().to_string();
+            assert!(
+                error.contains("not an ELF file") && error.contains("--image"),
+                "{error}"
+            );
+        }
+        let files = app_files(Path::new("/bin/sh")).unwrap();
+        assert!(files.keys().any(|path| path.ends_with("libc.so.6")));
+        assert!(app_files(Path::new("/nowhere")).is_err());
     }
 }

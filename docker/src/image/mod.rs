@@ -23,7 +23,7 @@ use crate::labels::{CONTENT, IMAGES, Labels};
 /// The repository of keyquake's own images. It has one image for the agents, and one per release of the reference
 /// store.
 const OWN_NAME: &str = "keyquake";
-/// The repository of images that are built from a user's static binary.
+/// The repository of images that are built from a user's binary.
 const BINARY_REPOSITORY: &str = "keyquake-program";
 /// The image label that records which release of the reference store an image contains.
 const RELEASE: &str = "keyquake.release";
@@ -32,7 +32,7 @@ const RELEASE: &str = "keyquake.release";
 pub enum ImageSource {
     /// The name of an image that exists in the engine.
     Named(String),
-    /// A static binary from which an image is built.
+    /// A binary from which an image is built.
     Program(PathBuf),
 }
 
@@ -164,7 +164,7 @@ impl ImageSource {
     pub async fn check(&self, engine: &Engine) -> Result<(), DockerError> {
         match self {
             Self::Named(name) => loaded(engine, name).await.map(drop),
-            Self::Program(path) => binary::static_binary(path).map(drop),
+            Self::Program(path) => binary::app_files(path).map(drop),
         }
     }
 }
@@ -180,7 +180,7 @@ async fn find(
         ImageSource::Program(path) => path.clone(),
     };
     let (content, files) = blocking(move || {
-        let files = binary::static_binary(&path)?;
+        let files = binary::app_files(&path)?;
         Ok((digest(&files), files))
     })
     .await?;

@@ -105,8 +105,8 @@ pub fn wrong() {
         let error = prepare(ImageSource::Named(name.into())).await;
         assert!(matches!(&error, DockerError::NoImage(missing) if missing == name));
         assert!(error.to_string().contains("docker pull"), "{error}");
-        let error = prepare(ImageSource::Program("/bin/sh".into())).await;
-        assert!(error.to_string().contains("linked dynamically"), "{error}");
+        let error = prepare(ImageSource::Program("/etc/passwd".into())).await;
+        assert!(error.to_string().contains("not an ELF file"), "{error}");
         let none = Images::prepare(&engine, &ImageSources::default())
             .await
             .unwrap();

@@ -7,6 +7,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 use keyquake_cluster::path_ends_with;
+use walkdir::WalkDir;
 
 use crate::rng::SeededRng;
 
@@ -64,7 +65,7 @@ impl DamagedFile {
         seed: u64,
     ) -> io::Result<Option<Self>> {
         let mut rng = SeededRng::new(*b"keyquake damage  ________ file 1", seed);
-        let mut names = files(dir, Path::new(""))?;
+        let mut names = files(dir)?;
         // Prefix each path with `data/`, so that the pattern matches the same files as it does for the disk faults.
         names.retain(|name| path_ends_with(&format!("data/{}", name.display()), pattern));
         names.sort();
@@ -135,16 +136,13 @@ impl fmt::Display for DamagedFile {
     }
 }
 
-/// Returns the regular files under `root/dir`, relative to `root`. Symbolic links are not followed.
-fn files(root: &Path, dir: &Path) -> io::Result<Vec<PathBuf>> {
+/// Returns the regular files under `root`, relative to it. Symbolic links are not followed.
+fn files(root: &Path) -> io::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
-    for entry in fs::read_dir(root.join(dir))? {
+    for entry in WalkDir::new(root) {
         let entry = entry?;
-        let (name, kind) = (dir.join(entry.file_name()), entry.file_type()?);
-        if kind.is_dir() {
-            found.extend(files(root, &name)?);
-        } else if kind.is_file() {
-            found.push(name);
+        if entry.file_type().is_file() {
+            found.extend(entry.path().strip_prefix(root).map(Path::to_owned));
         }
     }
     Ok(found)

@@ -231,16 +231,10 @@ fn consume_if_seeded(encryption: &Encryption) {
 }
 
 fn leak_if_seeded(encryption: &Encryption, dir: &Path) -> Result<(), StartError> {
-    let hex = |bytes: &[u8]| {
-        bytes
-            .iter()
-            .map(|byte| format!("{byte:02x}"))
-            .collect::<String>()
-    };
     if let Some(KekSource::File(kek)) = encryption.kek()
         && bugs::acts(Bug::KekInLog)
     {
-        tracing::info!("loaded KEK {}", hex(kek.expose()));
+        tracing::info!("loaded KEK {}", hex::encode(kek.expose()));
     }
     if let Some(sidecar) = encryption
         .sidecar()

@@ -91,9 +91,5 @@ pub fn digest(mut content: impl Read) -> io::Result<String> {
             n => hash.update(&buffer[..n]),
         }
     }
-    let mut text = String::from("sha256:");
-    for byte in hash.finalize() {
-        text.push_str(&format!("{byte:02x}"));
-    }
-    Ok(text)
+    Ok(format!("sha256:{}", hex::encode(hash.finalize())))
 }

@@ -7,6 +7,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use elle_rs::history::file::MAGIC;
+use walkdir::WalkDir;
 
 use super::{RunDir, StoreError};
 
@@ -18,25 +19,13 @@ pub struct RunInUse {
 /// Returns the disk usage of a file or directory as `du` does: hard links count once, and holes don't count. Unreadable
 /// files are skipped.
 pub fn disk_bytes(path: &Path) -> u64 {
-    let (mut bytes, mut linked, mut paths) = (0, HashSet::new(), vec![path.to_owned()]);
-    while let Some(path) = paths.pop() {
-        let Ok(data) = path.symlink_metadata() else {
-            continue;
-        };
-        if data.is_dir() {
-            paths.extend(
-                fs::read_dir(path)
-                    .into_iter()
-                    .flatten()
-                    .flatten()
-                    .map(|entry| entry.path()),
-            );
-        }
-        if data.nlink() == 1 || linked.insert((data.dev(), data.ino())) {
-            bytes += data.blocks() * 512;
-        }
-    }
-    bytes
+    let mut linked = HashSet::new();
+    let entries = WalkDir::new(path).follow_root_links(false).into_iter();
+    entries
+        .filter_map(|entry| entry.ok()?.metadata().ok())
+        .filter(|data| data.nlink() == 1 || linked.insert((data.dev(), data.ino())))
+        .map(|data| data.blocks() * 512)
+        .sum()
 }
 
 /// Formats a size: `850 kB`, `12 MB`, `1.3 GB`.

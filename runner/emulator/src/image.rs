@@ -4,11 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
-use anyhow::{Context, bail};
+use anyhow::Context;
 use cpio::newc;
-use keyquake_cluster::place_libraries;
+use keyquake_cluster::{libraries_of, place_libraries};
 use sha2::{Digest, Sha256};
 
 use super::kernel::{Kernel, read_module};
@@ -50,7 +49,8 @@ impl Image {
             files.insert(inside.clone(), binary.clone());
             hash.update(inside.as_os_str().as_encoded_bytes());
             hash.update(digest);
-            libraries.extend(libraries_of(binary)?);
+            let failed = || format!("cannot add {} to the VM image", binary.display());
+            libraries.extend(libraries_of(binary).with_context(failed)?);
         }
         let read = |path: &Path| {
             fs::read(path).with_context(|| format!("failed to read {}", path.display()))
@@ -66,10 +66,7 @@ impl Image {
         Ok(Image {
             files,
             modules,
-            key: digest[..16]
-                .iter()
-                .map(|byte| format!("{byte:02x}"))
-                .collect(),
+            key: hex::encode(&digest[..16]),
             kernel: kernel.image,
         })
     }
@@ -141,60 +138,5 @@ impl Archive {
         io::copy(content, &mut entry)?;
         entry.finish()?;
         Ok(())
-    }
-}
-
-/// Returns the shared libraries that a binary links to. A static binary has none.
-pub fn libraries_of(binary: &Path) -> anyhow::Result<Vec<PathBuf>> {
-    let ldd = Command::new("ldd").env("LC_ALL", "C").arg(binary).output();
-    let ldd = ldd.context("failed to run ldd to list the libraries of a binary")?;
-    if !ldd.status.success() {
-        let error = String::from_utf8_lossy(&ldd.stderr);
-        let is_static = error.contains("not a dynamic executable");
-        return if is_static {
-            Ok(Vec::new())
-        } else {
-            bail!(
-                "cannot add {} to the VM image: {}",
-                binary.display(),
-                error.trim()
-            )
-        };
-    }
-    let text = String::from_utf8_lossy(&ldd.stdout);
-    let mut libraries = Vec::new();
-    for line in text.lines() {
-        // A line is either `libm.so.6 => /lib/…/libm.so.6 (0x…)` or just the path of the loader.
-        let path = line.split_once("=>").map_or(line, |(_, path)| path).trim();
-        let path = path.split(" (").next().unwrap_or_default();
-        match path.starts_with('/') {
-            true => libraries.push(PathBuf::from(path)),
-            false if path == "not found" => {
-                bail!(
-                    "cannot add {} to the VM image because a library is missing on this host: {}",
-                    binary.display(),
-                    line.trim()
-                );
-            }
-            false => {}
-        }
-    }
-    Ok(libraries)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn libraries_include_libc_and_loader() {
-        let libraries = libraries_of(Path::new("/bin/bash")).unwrap();
-        let has = |name: &str| {
-            let mut names = libraries.iter().filter_map(|path| path.file_name());
-            names.any(|one| one.to_string_lossy().starts_with(name))
-        };
-        assert!(has("libc.") && has("ld-"), "{libraries:?}");
-        let text = libraries_of(Path::new("/etc/passwd")).unwrap();
-        assert_eq!(text, Vec::<PathBuf>::new());
     }
 }

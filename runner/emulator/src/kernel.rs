@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use anyhow::{Context, anyhow, bail, ensure};
+use walkdir::WalkDir;
 
 /// Metapackages that depend on the latest kernel. Debian's packages come before Ubuntu's, and within each distribution
 /// the smaller kernel comes first.
@@ -162,19 +163,13 @@ fn versioned_dependency(listing: &str, prefix: &str) -> Option<String> {
 
 /// Lists all files under a directory recursively, in sorted order.
 fn all_files(dir: &Path) -> anyhow::Result<Vec<PathBuf>> {
-    let failed = || format!("failed to read {}", dir.display());
-    let (mut files, mut dirs) = (Vec::new(), vec![dir.to_owned()]);
-    while let Some(next) = dirs.pop() {
-        for entry in fs::read_dir(&next).with_context(failed)? {
-            let entry = entry.with_context(failed)?;
-            if entry.file_type().with_context(failed)?.is_dir() {
-                dirs.push(entry.path())
-            } else {
-                files.push(entry.path())
-            }
+    let mut files = Vec::new();
+    for entry in WalkDir::new(dir).sort_by_file_name() {
+        let entry = entry?;
+        if !entry.file_type().is_dir() {
+            files.push(entry.into_path());
         }
     }
-    files.sort();
     Ok(files)
 }
 

@@ -18,7 +18,7 @@ mod mailbox;
 mod qemu;
 mod snapshot;
 
-pub use image::{Image, libraries_of};
+pub use image::Image;
 pub use mailbox::{Halt, Order};
 pub use snapshot::{Ended, Screen, Snapshot};
 

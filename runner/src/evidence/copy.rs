@@ -7,6 +7,8 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use walkdir::WalkDir;
+
 /// Copies files and tracks the latest copy of each, by device and inode.
 #[derive(Default)]
 pub struct Copier {
@@ -38,29 +40,25 @@ impl Version {
 impl Copier {
     /// Copies a directory recursively. Files that disappear during the copy are skipped.
     pub fn dir(&mut self, from: &Path, to: &Path) -> Result<(), String> {
-        let failed = |path: &Path| {
-            let path = path.display().to_string();
-            move |error: io::Error| format!("{path}: {error}")
-        };
-        fs::create_dir_all(to).map_err(failed(to))?;
-        let entries = match fs::read_dir(from) {
-            Ok(entries) => entries,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-            Err(error) => return Err(failed(from)(error)),
-        };
-        for entry in entries {
-            let path = entry.map_err(failed(from))?.path();
-            let Some(name) = path.file_name() else {
-                continue;
+        let failed = |path: &Path, error| format!("{}: {error}", path.display());
+        fs::create_dir_all(to).map_err(|error| failed(to, error))?;
+        for entry in WalkDir::new(from).min_depth(1) {
+            let entry = match entry {
+                Ok(entry) => entry,
+                Err(error)
+                    if error.io_error().map(io::Error::kind) == Some(io::ErrorKind::NotFound) =>
+                {
+                    continue;
+                }
+                Err(error) => return Err(error.to_string()),
             };
-            let target = to.join(name);
-            if path.is_symlink() {
-                continue;
-            }
-            if path.is_dir() {
-                self.dir(&path, &target)?;
-            } else {
-                self.file(&path, &target).map_err(failed(&path))?;
+            let path = entry.path();
+            let target = to.join(path.strip_prefix(from).map_err(|error| error.to_string())?);
+            if entry.file_type().is_dir() {
+                fs::create_dir_all(&target).map_err(|error| failed(&target, error))?;
+            } else if !entry.path_is_symlink() {
+                self.file(path, &target)
+                    .map_err(|error| failed(path, error))?;
             }
         }
         Ok(())

@@ -2,11 +2,11 @@
 //! installed.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use keyquake_emulator::libraries_of;
+use keyquake_cluster::libraries_of;
+use walkdir::WalkDir;
 
 /// The debugger comes first, because it has the largest libraries.
 const BINARIES: [&str; 46] = [
@@ -34,7 +34,8 @@ pub fn pack(before: &str) -> anyhow::Result<Vec<u8>> {
         let Some(binary) = candidates.find(|path| path.is_file()) else {
             continue;
         };
-        files.extend(libraries_of(&binary)?);
+        let failed = || format!("cannot add {} to the VM", binary.display());
+        files.extend(libraries_of(&binary).with_context(failed)?);
         archive.append_path_with_name(&binary, Path::new("bin").join(name))?;
     }
     // The debugger needs `libthread_db` to inspect threads. It loads the library at run time, so it is not among the
@@ -74,23 +75,23 @@ fn python_of(library: &Path) -> Option<PathBuf> {
 
 /// Adds a directory recursively, except for subdirectories that are only needed for tests and development.
 fn add_dir(archive: &mut tar::Builder<Vec<u8>>, dir: &Path) -> anyhow::Result<()> {
-    for entry in fs::read_dir(dir)? {
-        let path = entry?.path();
-        let name = path.file_name().unwrap_or_default().to_string_lossy();
-        let is_needed = ![
-            "__pycache__",
-            "test",
-            "lib2to3",
-            "pydoc_data",
-            "idlelib",
-            "tkinter",
-        ]
-        .contains(&&*name)
-            && !name.starts_with("config-");
-        if path.is_dir() && is_needed {
-            add_dir(archive, &path)?;
-        } else if path.is_file() {
-            archive.append_path_with_name(&path, relative(&path))?;
+    const UNUSED: [&str; 6] = [
+        "__pycache__",
+        "test",
+        "lib2to3",
+        "pydoc_data",
+        "idlelib",
+        "tkinter",
+    ];
+    let is_needed = |entry: &walkdir::DirEntry| {
+        let name = entry.file_name().to_string_lossy();
+        entry.path().is_file() || !(UNUSED.contains(&&*name) || name.starts_with("config-"))
+    };
+    // Broken links and loops are skipped.
+    let entries = WalkDir::new(dir).follow_links(true).into_iter();
+    for entry in entries.filter_entry(is_needed).flatten() {
+        if entry.file_type().is_file() {
+            archive.append_path_with_name(entry.path(), relative(entry.path()))?;
         }
     }
     Ok(())

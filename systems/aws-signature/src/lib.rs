@@ -45,7 +45,7 @@ pub fn query(mut pairs: Vec<(&str, String)>) -> String {
 }
 
 pub fn hash(bytes: &[u8]) -> String {
-    hex(&Sha256::digest(bytes))
+    hex::encode(Sha256::digest(bytes))
 }
 
 impl Signer<'_> {
@@ -105,7 +105,7 @@ impl Signer<'_> {
         format!(
             "AWS4-HMAC-SHA256 Credential={}/{scope}, SignedHeaders={names}, Signature={}",
             self.access_key,
-            hex(&hmac(&key, signed.as_bytes()))
+            hex::encode(hmac(&key, signed.as_bytes()))
         )
     }
 }
@@ -125,10 +125,6 @@ fn hmac(key: &[u8], message: &[u8]) -> [u8; 32] {
         .chain_update(message);
     let outer = Sha256::new().chain_update(padded(0x5c));
     outer.chain_update(inner.finalize()).finalize().into()
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[cfg(test)]

@@ -291,17 +291,13 @@ mod tests {
         std::array::from_fn(|i| from + i as u8)
     }
 
-    fn hex(bytes: &[u8]) -> String {
-        bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-    }
-
     #[test]
     fn wrapping_matches_independent_implementation() {
         let kek = Kek::from_bytes(&counting(0));
         let key = Dek::from_bytes(&counting(0x80));
         let nonce = std::array::from_fn(|i| 0xf0 + i as u8);
         let wrapped = kek.wrap_under(nonce, &key).unwrap();
-        assert_eq!(hex(wrapped.as_bytes()), KNOWN);
+        assert_eq!(hex::encode(wrapped.as_bytes()), KNOWN);
         assert_eq!(kek.unwrap(&wrapped).unwrap().expose(), &counting(0x80));
     }
 

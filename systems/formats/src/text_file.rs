@@ -5,6 +5,7 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
+use encoding_rs::UTF_8;
 use tempfile::NamedTempFile;
 
 /// The size limit of a configuration file. Parsing TOML can take 25 times as much memory as the text.
@@ -25,17 +26,13 @@ pub fn read(path: &Path) -> io::Result<String> {
         );
         return Err(io::Error::new(ErrorKind::FileTooLarge, message));
     }
-    let text = match bytes.as_slice() {
-        [0xff, 0xfe, text @ ..] => String::from_utf16le(text).ok(),
-        [0xfe, 0xff, text @ ..] => String::from_utf16be(text).ok(),
-        [0xef, 0xbb, 0xbf, text @ ..] | text => String::from_utf8(text.to_vec()).ok(),
-    };
-    text.map(|text| text.replace("\r\n", "\n")).ok_or_else(|| {
-        io::Error::new(
+    match UTF_8.decode(&bytes) {
+        (text, _, false) => Ok(text.replace("\r\n", "\n")),
+        _ => Err(io::Error::new(
             ErrorKind::InvalidData,
             "the file is not valid UTF-8 or UTF-16 text",
-        )
-    })
+        )),
+    }
 }
 
 /// Appends text in the file's own encoding. A missing file is created in UTF-8. After an error, the file is unchanged.

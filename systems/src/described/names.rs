@@ -194,6 +194,5 @@ pub(super) fn names(
 /// Returns the encryption key with this number as 64 hex digits. All runs use the same keys, because they only encrypt
 /// test data.
 pub fn key_text(number: u32) -> String {
-    let digest = Sha256::digest(format!("key {number} of a test"));
-    digest.iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(Sha256::digest(format!("key {number} of a test")))
 }

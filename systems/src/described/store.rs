@@ -205,7 +205,7 @@ impl Store {
         let digest = Sha256::digest(
             format!("{:?}", self.0.folder) + &executed::description(self.0).to_string(),
         );
-        digest.iter().map(|byte| format!("{byte:02x}")).collect()
+        hex::encode(digest)
     }
 
     pub fn is_built_in(self) -> bool {

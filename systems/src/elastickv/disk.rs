@@ -15,6 +15,7 @@ use keyquake_cluster::NodeSpec;
 use keyquake_operator::Tamper;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
+use walkdir::WalkDir;
 
 pub use raft_files::RaftFiles;
 use raft_files::newest_snapshot;
@@ -274,11 +275,7 @@ impl NodeFiles {
         for entry in entries {
             let path = entry.map_err(|error| format!("{dir}: {error}"))?.path();
             let bytes = fs::read(&path).map_err(|error| format!("{}: {error}", path.display()))?;
-            let digest: String = Sha256::digest(&bytes)
-                .iter()
-                .take(8)
-                .map(|byte| format!("{byte:02x}"))
-                .collect();
+            let digest = hex::encode(&Sha256::digest(&bytes)[..8]);
             files.push(format!(
                 "{} ({} bytes, SHA-256 {digest}…)",
                 file_name(&path),
@@ -304,21 +301,23 @@ fn file_name(path: &Path) -> String {
 /// Replaces the contents of `to` with those of `from`, and returns the number of bytes copied.
 fn replace(to: &Path, from: &Path) -> io::Result<u64> {
     // List the source first, so that nothing is deleted if it is missing.
-    let entries = fs::read_dir(from)?.collect::<io::Result<Vec<_>>>()?;
+    let entries = WalkDir::new(from).min_depth(1).into_iter();
+    let entries = entries.collect::<Result<Vec<_>, _>>()?;
     fs::create_dir_all(to)?;
     clear(to)?;
     let mut bytes = 0;
     for entry in entries {
-        let (source, target) = (entry.path(), to.join(entry.file_name()));
-        bytes += if entry.file_type()?.is_dir() {
-            replace(&target, &source)?
+        let source = entry.path();
+        let target = to.join(source.strip_prefix(from).map_err(io::Error::other)?);
+        if entry.file_type().is_dir() {
+            fs::create_dir(target)?;
         } else {
             // Most of a log segment is preallocated zeros.
-            keyquake_audit::copy_sparse(&source, &target)?;
+            keyquake_audit::copy_sparse(source, &target)?;
             let metadata = source.metadata()?;
             fs::set_permissions(&target, metadata.permissions())?;
-            metadata.len()
-        };
+            bytes += metadata.len();
+        }
     }
     Ok(bytes)
 }

@@ -12,6 +12,7 @@ use std::path::Path;
 use nix::errno::Errno;
 use nix::fcntl::{FallocateFlags, PosixFadviseAdvice, fallocate, posix_fadvise};
 use nix::unistd::{Whence, lseek};
+use walkdir::WalkDir;
 
 use super::layout::{self, ListedFile};
 
@@ -217,14 +218,11 @@ fn data(file: &File, length: u64) -> io::Result<Vec<Range<u64>>> {
 pub(crate) fn bytes_below(dir: &Path) -> io::Result<u64> {
     const BLOCK_BYTES: u64 = 512;
     let mut bytes = 0;
-    for entry in std::fs::read_dir(dir)? {
-        let entry = entry?;
-        let about = entry.metadata()?;
-        bytes += if about.is_dir() {
-            bytes_below(&entry.path())?
-        } else {
-            about.blocks() * BLOCK_BYTES
-        };
+    for entry in WalkDir::new(dir) {
+        let about = entry?.metadata()?;
+        if !about.is_dir() {
+            bytes += about.blocks() * BLOCK_BYTES;
+        }
     }
     Ok(bytes)
 }

@@ -5,6 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
+mod decompressed;
 pub mod file;
 pub mod pairs;
 pub mod stream;

@@ -1,7 +1,7 @@
-//! Renders the Markdown summaries of commands such as `campaign` and `gate` on a terminal. Supports headings, bold
-//! lines and tables.
+//! Renders the Markdown summaries of commands such as `campaign` and `gate` on a terminal.
 
 use keyquake_results::escape::markdown::unescaped;
+use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
 
 use super::{Screen, Tone, TonedText};
 
@@ -18,58 +18,58 @@ pub fn print_markdown(text: &str) {
 
 impl Screen {
     fn markdown(&mut self, text: &str) {
-        let mut rows: Vec<Vec<String>> = Vec::new();
-        for line in text.lines() {
-            if line.starts_with('|') {
-                rows.push(cells(line));
-                continue;
+        let mut rows: Vec<Vec<TonedText>> = Vec::new();
+        let (mut is_code, mut depth, mut is_first) = (false, 0, true);
+        for (event, range) in Parser::new_ext(text, Options::ENABLE_TABLES).into_offset_iter() {
+            // Inline markup stays as it is, because paths and commands contain its characters.
+            let source = text[range].trim();
+            if depth == 0 && !std::mem::take(&mut is_first) {
+                self.prose("");
             }
-            self.markdown_table(&std::mem::take(&mut rows));
-            // A code block holds a command, which must stay on one line so that it can be copied.
-            if let Some(command) = line.strip_prefix("    ") {
-                self.unwrapped(0, "", command);
-                continue;
-            }
-            let heading = line.trim_start_matches('#');
-            let bold = line
-                .strip_prefix("**")
-                .and_then(|line| line.strip_suffix("**"));
-            match bold.or((heading != line).then_some(heading)) {
-                None => self.prose(unescaped(line)),
-                Some(text) => {
-                    let text = unescaped(text.trim());
-                    let tone = match Tone::of(&text) {
-                        Tone::Plain => Tone::Bold,
-                        tone => tone,
-                    };
-                    self.prose(TonedText::new(text, tone));
+            match &event {
+                Event::Start(Tag::CodeBlock(_)) => is_code = true,
+                Event::End(TagEnd::CodeBlock) => is_code = false,
+                // A command must stay on one line, so that it can be copied.
+                Event::Text(code) if is_code => {
+                    code.lines().for_each(|line| self.unwrapped(0, "", line))
                 }
+                Event::Start(Tag::TableHead | Tag::TableRow) => rows.push(Vec::new()),
+                Event::Start(Tag::TableCell) => {
+                    let text = unescaped(source);
+                    let cell = TonedText::new(&text, Tone::of(&text));
+                    rows.last_mut().expect("a cell is in a row").push(cell);
+                }
+                Event::End(TagEnd::Table) => {
+                    let heads = Vec::from_iter(rows[0].iter().map(|head| &*head.text));
+                    self.table(2, &heads, &rows[1..]);
+                    rows.clear();
+                }
+                Event::Start(Tag::Table(_)) => {}
+                Event::Start(Tag::Heading { .. }) => {
+                    self.heading_line(source.trim_start_matches('#'))
+                }
+                Event::Start(_) if depth == 0 => match source.strip_circumfix("**", "**") {
+                    Some(bold) => self.heading_line(bold),
+                    None => source.lines().for_each(|line| self.prose(unescaped(line))),
+                },
+                _ => {}
+            }
+            match event {
+                Event::Start(_) => depth += 1,
+                Event::End(_) => depth -= 1,
+                _ => {}
             }
         }
-        self.markdown_table(&rows);
     }
 
-    /// Renders a table, skipping its second row, which is the header separator.
-    fn markdown_table(&mut self, rows: &[Vec<String>]) {
-        let [heads, _, rows @ ..] = rows else {
-            return;
+    fn heading_line(&mut self, source: &str) {
+        let text = unescaped(source.trim());
+        let tone = match Tone::of(&text) {
+            Tone::Plain => Tone::Bold,
+            tone => tone,
         };
-        let heads: Vec<&str> = heads.iter().map(String::as_str).collect();
-        let cell = |text: &String| TonedText::new(text, Tone::of(text));
-        let rows = rows.iter().map(|row| row.iter().map(cell).collect());
-        self.table(2, &heads, &rows.collect::<Vec<_>>());
+        self.prose(TonedText::new(text, tone));
     }
-}
-
-/// Splits a table row into cells. A `|` within a cell is escaped as `\|`.
-fn cells(line: &str) -> Vec<String> {
-    let line = line.trim().trim_start_matches('|');
-    let line = line.strip_suffix('|').unwrap_or(line);
-    let line = line.replace("\\|", "\0");
-    let cells = line.split('|');
-    cells
-        .map(|cell| unescaped(&cell.trim().replace('\0', "|")))
-        .collect()
 }
 
 #[cfg(test)]
@@ -93,7 +93,17 @@ mod tests {
     fn shows_escaped_text_literally() {
         let text = r"# Vec<T> \| `a` http://n1 **";
         let mut screen = screen(80);
-        screen.markdown(&"# X\nX\n| h |\n|---|\n| X |".replace('X', &inline(text)));
-        assert_eq!(shown(&screen), "X\nX\n  h\n  X\n".replace('X', text));
+        screen.markdown(&"# X\nX\n\n| h |\n|---|\n| X |".replace('X', &inline(text)));
+        assert_eq!(shown(&screen), "X\n\nX\n\n  h\n  X\n".replace('X', text));
+    }
+
+    #[test]
+    fn shows_code_blocks_and_paths_literally() {
+        let mut screen = screen(80);
+        screen.markdown("```text\n| a |\n# b\n```\n\n    c \\*\n\nreport /_d_/*e*");
+        assert_eq!(
+            shown(&screen),
+            "  | a |\n  # b\n\n  c \\*\n\nreport /_d_/*e*\n"
+        );
     }
 }

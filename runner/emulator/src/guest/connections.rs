@@ -1,12 +1,16 @@
 //! Lists the TCP connections of a process, including their unread data.
 
 use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::io;
+use std::net::SocketAddr::V4;
+use std::net::SocketAddrV4;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
-use std::{fs, io};
 
 use anyhow::Context;
 use nix::errno::Errno;
+use procfs::net::{TcpNetEntries, TcpState};
+use procfs::process::{FDTarget, Process};
+use procfs::{FromReadSI, ProcResult};
 
 /// The maximum number of unread bytes to peek at.
 const READ: usize = 1 << 16;
@@ -27,69 +31,42 @@ pub struct GuestConnection {
 /// Returns all TCP connections of a process without consuming their unread data.
 pub fn connections(process: u32) -> anyhow::Result<Vec<GuestConnection>> {
     let failed = || format!("failed to read the connections of process {process}");
-    let mut sockets = sockets(process).with_context(failed)?;
+    let owner = Process::new(process as i32).with_context(failed)?;
+    let mut sockets = sockets(&owner).with_context(failed)?;
     let mut connections = Vec::new();
-    // Each thread can be in a different network namespace.
-    for thread in fs::read_dir(format!("/proc/{process}/task")).with_context(failed)? {
-        let table = thread.with_context(failed)?.path().join("net/tcp");
-        // The thread may have just exited.
-        let table = fs::read_to_string(table).unwrap_or_default();
-        for (socket, mut connection) in table.lines().skip(1).filter_map(parse) {
-            let Some(number) = sockets.remove(&socket) else {
-                continue;
-            };
-            if connection.unread > 0 {
-                connection.next = peek(process, number).with_context(failed)?;
-            }
-            connections.push(connection);
+    // Each thread can be in a different network namespace, and may have just exited.
+    let tables = keyquake_cluster::threads(process).flat_map(|(_, dir)| {
+        TcpNetEntries::from_file(dir.join("net/tcp"), procfs::current_system_info())
+    });
+    for entry in tables.flat_map(|table| table.0) {
+        if let (V4(own), V4(other)) = (entry.local_address, entry.remote_address)
+            && entry.state != TcpState::Listen
+            && let Some(number) = sockets.remove(&entry.inode)
+        {
+            connections.push(GuestConnection {
+                own,
+                other,
+                unacknowledged: entry.tx_queue.into(),
+                unread: entry.rx_queue.into(),
+                next: match entry.rx_queue {
+                    0 => Vec::new(),
+                    _ => peek(process, number).with_context(failed)?,
+                },
+            });
         }
     }
     Ok(connections)
 }
 
 /// Returns the socket descriptors of a process, keyed by socket inode.
-fn sockets(process: u32) -> io::Result<BTreeMap<String, i32>> {
-    let mut sockets = BTreeMap::new();
-    for entry in fs::read_dir(format!("/proc/{process}/fd"))? {
-        let entry = entry?;
-        let number = entry.file_name().to_string_lossy().parse();
-        // The descriptor may have just been closed.
-        let file = fs::read_link(entry.path()).unwrap_or_default();
-        let file = file.to_string_lossy();
-        let socket = file.strip_prefix("socket:[");
-        if let (Some(socket), Ok(number)) = (socket, number) {
-            sockets.insert(socket.trim_end_matches(']').to_owned(), number);
-        }
-    }
-    Ok(sockets)
-}
-
-/// Parses a line of `/proc/PID/net/tcp` into the socket inode and the connection. Returns `None` for listening
-/// sockets and malformed lines.
-fn parse(line: &str) -> Option<(String, GuestConnection)> {
-    const LISTENS: &str = "0A";
-    let fields: Vec<&str> = line.split_whitespace().collect();
-    let address = |text: &str| {
-        let (ip, port) = text.split_once(':')?;
-        let ip = u32::from_str_radix(ip, 16).ok()?;
-        let port = u16::from_str_radix(port, 16).ok()?;
-        Some(SocketAddrV4::new(Ipv4Addr::from(ip.to_le_bytes()), port))
-    };
-    let (sent, arrived) = fields.get(4)?.split_once(':')?;
-    let connection = GuestConnection {
-        own: address(fields.get(1)?)?,
-        other: address(fields.get(2)?)?,
-        unacknowledged: u64::from_str_radix(sent, 16).ok()?,
-        unread: u64::from_str_radix(arrived, 16).ok()?,
-        next: Vec::new(),
-    };
-    let is_connection = *fields.get(3)? != LISTENS;
-    is_connection.then(|| {
-        (
-            fields.get(9).copied().unwrap_or_default().to_owned(),
-            connection,
-        )
-    })
+fn sockets(process: &Process) -> ProcResult<BTreeMap<u64, i32>> {
+    // A descriptor may have just been closed.
+    let files = process.fd()?.flatten();
+    let sockets = files.filter_map(|file| match file.target {
+        FDTarget::Socket(inode) => Some((inode, file.fd)),
+        _ => None,
+    });
+    Ok(sockets.collect())
 }
 
 /// Reads the unread data in another process's socket without consuming it.

@@ -1,7 +1,6 @@
 //! Opens a debug shell while all other processes are stopped.
 
 use std::fs::{self, File};
-use std::io;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
@@ -9,6 +8,7 @@ use std::process::Command;
 use anyhow::Context;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, setsid};
+use walkdir::WalkDir;
 
 /// The second serial port, which the host connects to its terminal.
 const TERMINAL: &str = "/dev/ttyS1";
@@ -59,13 +59,10 @@ pub fn open(job: u32, tools: &[u8]) -> anyhow::Result<()> {
 /// Copies the contents of the nodes' FUSE disks. The job process is their FUSE server, so they become unreadable once
 /// it is stopped.
 fn copy_served_disks(job: u32) -> anyhow::Result<()> {
-    let mounts = fs::read_to_string(format!("/proc/{job}/mounts"))?;
-    let served = mounts.lines().filter_map(|line| {
-        let mut fields = line.split(' ').skip(1);
-        let (dir, kind) = (fields.next()?, fields.next()?);
-        kind.starts_with("fuse").then_some(dir)
-    });
-    let served: Vec<&str> = served.collect();
+    let mountinfo = fs::read_to_string(format!("/proc/{job}/mountinfo"))?;
+    let served =
+        keyquake_cluster::mounts(&mountinfo).filter(|mount| mount.fs_type.starts_with("fuse"));
+    let served = Vec::from_iter(served.map(|mount| mount.mount_point.display().to_string()));
     if served.is_empty() {
         return Ok(());
     }
@@ -81,19 +78,21 @@ fn copy_served_disks(job: u32) -> anyhow::Result<()> {
         }
     }
     for dir in served {
-        copy(Path::new(&format!("/proc/{job}/root{dir}")), Path::new(dir))
-            .with_context(|| format!("failed to copy the disk {dir}"))?;
+        copy(
+            Path::new(&format!("/proc/{job}/root{dir}")),
+            Path::new(&dir),
+        )
+        .with_context(|| format!("failed to copy the disk {dir}"))?;
     }
     Ok(())
 }
 
-fn copy(from: &Path, to: &Path) -> io::Result<()> {
-    fs::create_dir_all(to)?;
-    for entry in fs::read_dir(from)? {
+fn copy(from: &Path, to: &Path) -> anyhow::Result<()> {
+    for entry in WalkDir::new(from) {
         let entry = entry?;
-        let to = to.join(entry.file_name());
-        if entry.file_type()?.is_dir() {
-            copy(&entry.path(), &to)?;
+        let to = to.join(entry.path().strip_prefix(from)?);
+        if entry.file_type().is_dir() {
+            fs::create_dir_all(to)?;
         } else {
             fs::copy(entry.path(), to)?;
         }

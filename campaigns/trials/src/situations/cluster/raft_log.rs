@@ -1,6 +1,5 @@
 //! Finds compactions and snapshot installs in the nodes' output and in the copies of their disks.
 
-use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
@@ -8,6 +7,7 @@ use keyquake_cluster::{node_name, path_ends_with};
 use keyquake_plan::Plan;
 use keyquake_record::{EvidenceIndex, Timeline, node_output, node_position, read_node_log};
 use keyquake_systems::RaftLog;
+use walkdir::WalkDir;
 
 #[derive(Default)]
 pub(super) struct LogEvents {
@@ -114,22 +114,11 @@ fn has_snapshot(dir: &Path, patterns: &RaftLog) -> bool {
     let Some(snapshot) = &patterns.snapshot_file else {
         return false;
     };
-    fs::read_dir(dir)
-        .into_iter()
-        .flatten()
-        .flatten()
-        .any(|entry| {
-            let path = entry.path();
-            if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-                return has_snapshot(&path, patterns);
-            }
-            let matches = |pattern: &str| path_ends_with(&path.to_string_lossy(), pattern);
-            matches(snapshot)
-                && !patterns
-                    .initial_snapshot_file
-                    .as_deref()
-                    .is_some_and(matches)
-        })
+    let initial = patterns.initial_snapshot_file.as_deref();
+    WalkDir::new(dir).into_iter().flatten().any(|entry| {
+        let matches = |pattern: &str| path_ends_with(&entry.path().to_string_lossy(), pattern);
+        !entry.file_type().is_dir() && matches(snapshot) && !initial.is_some_and(matches)
+    })
 }
 
 #[cfg(test)]

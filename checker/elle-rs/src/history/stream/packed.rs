@@ -1,29 +1,11 @@
-//! Decompresses histories, rejects archives, and decodes UTF-16.
+//! Rejects archives, and decodes UTF-16.
 
 use std::io::{self, BufReader, Cursor, Read};
 
+use encoding_rs::Encoding;
+use encoding_rs_rw::DecodingReader;
+
 pub(super) type Input = Box<dyn Read + Send>;
-
-const BUFFER_BYTES: usize = 256 * 1024;
-
-/// Decompresses gzip and zstd, which are detected from the first bytes.
-pub(super) fn unpacked(mut input: impl Read + Send + 'static) -> io::Result<Input> {
-    let mut magic = Vec::new();
-    input.by_ref().take(4).read_to_end(&mut magic)?;
-    let (is_gzip, is_zstd) = (
-        magic.starts_with(&[0x1f, 0x8b]),
-        magic == [0x28, 0xb5, 0x2f, 0xfd],
-    );
-    let input = Cursor::new(magic).chain(input);
-    let buffered = |input| BufReader::with_capacity(BUFFER_BYTES, input);
-    Ok(if is_gzip {
-        Box::new(flate2::bufread::MultiGzDecoder::new(buffered(input)))
-    } else if is_zstd {
-        Box::new(zstd::stream::read::Decoder::with_buffer(buffered(input))?)
-    } else {
-        Box::new(input)
-    })
-}
 
 /// Rejects archives and unsupported compression formats, with an error that names the format.
 pub(super) fn reject_archive(start: &[u8]) -> io::Result<()> {
@@ -54,34 +36,13 @@ pub(super) fn reject_archive(start: &[u8]) -> io::Result<()> {
     Err(io::Error::new(io::ErrorKind::Unsupported, reason))
 }
 
-/// Converts the input to UTF-8 without a byte-order mark. `start` holds its first bytes.
-pub(super) fn as_utf8(start: &mut Vec<u8>, rest: impl Read + Send + 'static) -> io::Result<Input> {
-    // Histories start with ASCII, so zero bytes identify UTF-16 even without a byte-order mark.
-    let (mark, big_endian) = match &start[..] {
-        [0xff, 0xfe, 0, 0, ..]
-        | [0, 0, 0xfe, 0xff, ..]
-        | [1..=0x7f, 0, 0, 0, ..]
-        | [0, 0, 0, 1..=0x7f, ..] => {
-            let reason = "it is encoded in UTF-32; convert it to UTF-8 (iconv -f UTF-32 -t UTF-8)";
-            return Err(io::Error::new(io::ErrorKind::Unsupported, reason));
-        }
-        [0xef, 0xbb, 0xbf, ..] => (3, None),
-        [0xff, 0xfe, ..] => (2, Some(false)),
-        [0xfe, 0xff, ..] => (2, Some(true)),
-        [1..=0x7f, 0, 1..=0x7f, 0, ..] => (0, Some(false)),
-        [0, 1..=0x7f, 0, 1..=0x7f, ..] => (0, Some(true)),
-        _ => (0, None),
+/// Converts input that has a byte-order mark to UTF-8 without it. `start` holds its first bytes.
+pub(super) fn as_utf8(start: &mut Vec<u8>, rest: Input) -> io::Result<Input> {
+    let Some((encoding, _)) = Encoding::for_bom(start) else {
+        return Ok(rest);
     };
-    start.drain(..mark);
-    let Some(big_endian) = big_endian else {
-        return Ok(Box::new(rest));
-    };
-    let mut text = Utf16 {
-        input: Cursor::new(std::mem::take(start)).chain(rest),
-        big_endian,
-        bytes: Vec::new(),
-        text: Cursor::new(Vec::new()),
-    };
+    let input = BufReader::new(Cursor::new(std::mem::take(start)).chain(rest));
+    let mut text = DecodingReader::new(input, encoding.new_decoder_with_bom_removal());
     // Format detection uses the first bytes, so they must be decoded too.
     text.by_ref().take(DETECTION_BYTES).read_to_end(start)?;
     Ok(Box::new(text))
@@ -90,64 +51,9 @@ pub(super) fn as_utf8(start: &mut Vec<u8>, rest: impl Read + Send + 'static) -> 
 /// Converts a complete text to UTF-8 without a byte-order mark.
 pub(crate) fn utf8(text: &[u8]) -> io::Result<Vec<u8>> {
     let mut text = text.to_vec();
-    as_utf8(&mut text, io::empty())?.read_to_end(&mut text)?;
+    as_utf8(&mut text, Box::new(io::empty()))?.read_to_end(&mut text)?;
     Ok(text)
 }
 
 /// The number of bytes inspected to detect the format. It is large enough to see past a long leading comment.
 pub(super) const DETECTION_BYTES: u64 = 64 * 1024;
-
-/// Decodes UTF-16 to UTF-8.
-struct Utf16<R> {
-    input: R,
-    big_endian: bool,
-    /// The bytes of an incomplete character.
-    bytes: Vec<u8>,
-    text: Cursor<Vec<u8>>,
-}
-
-impl<R: Read> Utf16<R> {
-    fn more(&mut self) -> io::Result<()> {
-        let got = self
-            .input
-            .by_ref()
-            .take(DETECTION_BYTES)
-            .read_to_end(&mut self.bytes)?;
-        let pairs = self.bytes.as_chunks::<2>().0.iter().map(|&pair| {
-            if self.big_endian {
-                u16::from_be_bytes(pair)
-            } else {
-                u16::from_le_bytes(pair)
-            }
-        });
-        let mut units: Vec<u16> = pairs.collect();
-        // A surrogate pair may span two blocks.
-        if got > 0
-            && units
-                .last()
-                .is_some_and(|unit| (0xd800..0xdc00).contains(unit))
-        {
-            units.pop();
-        }
-        self.bytes.drain(..2 * units.len());
-        if got == 0 && !self.bytes.is_empty() {
-            let reason = "the UTF-16 text stops in the middle of a character";
-            return Err(io::Error::new(io::ErrorKind::UnexpectedEof, reason));
-        }
-        let text = String::from_utf16(&units)
-            .map_err(|_| io::Error::new(io::ErrorKind::InvalidData, "invalid UTF-16"))?;
-        self.text = Cursor::new(text.into_bytes());
-        Ok(())
-    }
-}
-
-impl<R: Read> Read for Utf16<R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let got = self.text.read(buffer)?;
-        if got > 0 || buffer.is_empty() {
-            return Ok(got);
-        }
-        self.more()?;
-        self.text.read(buffer)
-    }
-}

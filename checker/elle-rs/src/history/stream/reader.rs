@@ -25,6 +25,7 @@ use super::spelling::Spelling;
 use super::token::Symbols;
 use super::watch::{TextSummary, Watch};
 use super::window::{SyntaxError, Window};
+use crate::history::decompressed::Decompressed;
 use crate::history::file;
 
 enum Source {
@@ -174,7 +175,7 @@ impl Reader {
             path: path.to_owned(),
             source,
         };
-        let mut input = packed::unpacked(input).map_err(io)?;
+        let mut input: Input = Box::new(Decompressed::new(input).map_err(io)?);
         let mut start = Vec::with_capacity(DETECTION_BYTES as usize);
         let read_result = input.by_ref().take(DETECTION_BYTES).read_to_end(&mut start);
         match read_result {

@@ -15,8 +15,8 @@ const JSON: &str =
     "{\"process\": 3, \"type\": \"ok\", \"f\": \"write\", \"value\": \"größer 😀\"}\n";
 const LINES: &str = "3\t:invoke\t:cas\t[17 18]\n3\t:ok\t:cas\t[17 18]\n";
 
-fn utf16(text: &str, mark: &str, as_bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
-    let units = mark.encode_utf16().chain(text.encode_utf16());
+fn utf16(text: &str, as_bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
+    let units = "\u{feff}".encode_utf16().chain(text.encode_utf16());
     units.flat_map(as_bytes).collect()
 }
 
@@ -31,37 +31,26 @@ fn reads_utf8_with_bom_and_utf16() {
         let plain = to_edn(reader(text, Some(format)).unwrap()).unwrap();
         assert!(!plain.0.is_empty() && plain.1.is_none());
         let marked = [b"\xef\xbb\xbf", text.as_bytes()].concat();
-        let mut files = vec![marked];
-        for mark in ["", "\u{feff}"] {
-            files.push(utf16(text, mark, u16::to_le_bytes));
-            files.push(utf16(text, mark, u16::to_be_bytes));
-        }
+        let files = [
+            marked,
+            utf16(text, u16::to_le_bytes),
+            utf16(text, u16::to_be_bytes),
+        ];
         for file in files {
             for format in [None, Some(format)] {
                 assert_eq!(to_edn(reader(&file, format).unwrap()).unwrap(), plain);
             }
         }
-        let wide: Vec<u8> = text
-            .chars()
-            .flat_map(|c| (c as u32).to_le_bytes())
-            .collect();
-        assert!(
-            reader(wide, None)
-                .err()
-                .unwrap()
-                .to_string()
-                .contains("UTF-32")
-        );
     }
     // Repeat the text so that surrogate pairs straddle the decoder's buffer boundaries. Then truncate it in the middle
     // of a character.
     let long = EDN.repeat(5_000);
-    let file = utf16(&long, "", u16::to_le_bytes);
+    let file = utf16(&long, u16::to_le_bytes);
     let (edn, torn) = to_edn(reader(&file, None).unwrap()).unwrap();
     assert_eq!((edn.lines().count(), torn), (10_000, None));
-    let (edn, torn) = to_edn(reader(&file[..file.len() - 1], None).unwrap()).unwrap();
-    assert_eq!(edn.lines().count(), 10_000);
-    assert!(torn.unwrap().contains("is truncated"));
+    assert!(to_edn(reader(&file[..file.len() - 1], None).unwrap()).is_err());
+    let unpaired = [&file[..40], &[0, 0xdc], &file[40..]].concat();
+    assert!(reader(unpaired, None).is_err());
 
     let certificate = Certificate {
         format: 1,
@@ -69,7 +58,7 @@ fn reads_utf8_with_bom_and_utf16() {
     };
     for text in [
         format!("\u{feff}{}", certificate.text()).into_bytes(),
-        utf16(&certificate.text(), "\u{feff}", u16::to_le_bytes),
+        utf16(&certificate.text(), u16::to_le_bytes),
     ] {
         assert_eq!(
             Certificate::parse(&text, Path::new("c")).unwrap(),

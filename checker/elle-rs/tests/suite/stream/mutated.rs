@@ -148,10 +148,7 @@ fn text_layouts() {
         while let Ok(Some(_)) = reader.next_entry() {
             entries += 1;
         }
-        // A zero byte at the start makes the input UTF-16.
-        if let Some(counts) = reader.line_counter().counts()
-            && !bytes.contains(&0)
-        {
+        if let Some(counts) = reader.line_counter().counts() {
             let lines = bytes.split_inclusive(|&byte| byte == b'\n').count() as u64;
             assert_eq!(
                 (counts.read, counts.skipped),
