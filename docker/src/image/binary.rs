@@ -8,6 +8,7 @@ use std::os::raw::{c_int, c_void};
 use std::path::{Path, PathBuf};
 
 use keyquake_cluster::{Elf, libraries_of, place_libraries};
+use keyquake_formats::file_version::FileVersion;
 
 use crate::error::{DockerError, io};
 
@@ -38,24 +39,48 @@ pub(crate) fn suite_files() -> Result<Files, DockerError> {
     Ok(files)
 }
 
-/// Returns a user's binary and the shared libraries that it loads on this host.
-pub(crate) fn app_files(path: &Path) -> Result<Files, DockerError> {
-    let read = || {
-        Elf::read(path)?.ok_or_else(|| {
-            Error::other(
-                "it is not an ELF file; build an image with it, and pass that with --image",
-            )
-        })?;
-        let mut files = Files::from([(PathBuf::from(APP), fs::read(path)?)]);
-        for (inside, library) in place_libraries(&libraries_of(path)?) {
-            files.insert(inside, fs::read(library)?);
-        }
-        Ok(files)
-    };
-    read().map_err(|error: Error| DockerError::BadProgram {
-        path: path.to_owned(),
+/// A user's binary, and the shared libraries that it loads on this host.
+pub(crate) struct App {
+    binary: PathBuf,
+    /// Maps each path in the image to the host's file.
+    sources: BTreeMap<PathBuf, PathBuf>,
+    pub versions: Vec<FileVersion>,
+}
+
+impl App {
+    pub fn find(binary: &Path) -> Result<App, DockerError> {
+        let find = || {
+            Elf::read(binary)?.ok_or_else(|| {
+                Error::other(
+                    "it is not an ELF file; build an image with it, and pass that with --image",
+                )
+            })?;
+            let mut sources = place_libraries(&libraries_of(binary)?);
+            sources.insert(APP.into(), binary.to_owned());
+            let version = |path| fs::metadata(path).map(|data| FileVersion::of(&data));
+            Ok(App {
+                binary: binary.to_owned(),
+                versions: sources.values().map(version).collect::<Result<_, _>>()?,
+                sources,
+            })
+        };
+        find().map_err(bad(binary))
+    }
+
+    pub fn read(&self) -> Result<Files, DockerError> {
+        let files = self
+            .sources
+            .iter()
+            .map(|(inside, source)| Ok((inside.clone(), fs::read(source)?)));
+        files.collect::<Result<_, _>>().map_err(bad(&self.binary))
+    }
+}
+
+fn bad(binary: &Path) -> impl FnOnce(Error) -> DockerError {
+    |error| DockerError::BadProgram {
+        path: binary.to_owned(),
         reason: error.to_string(),
-    })
+    }
 }
 
 /// Returns the paths from which the shared objects of this process were loaded. A static executable has none.
@@ -110,14 +135,14 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         for content in ["#!/bin/sh\n", "\x7fELF\x02\x01"] {
             fs::write(&file, content).unwrap();
-            let error = app_files(file.path()).unwrap_err().to_string();
+            let error = App::find(file.path()).err().unwrap().to_string();
             assert!(
                 error.contains("not an ELF file") && error.contains("--image"),
                 "{error}"
             );
         }
-        let files = app_files(Path::new("/bin/sh")).unwrap();
+        let files = App::find(Path::new("/bin/sh")).unwrap().read().unwrap();
         assert!(files.keys().any(|path| path.ends_with("libc.so.6")));
-        assert!(app_files(Path::new("/nowhere")).is_err());
+        assert!(App::find(Path::new("/nowhere")).is_err());
     }
 }

@@ -8,11 +8,13 @@ mod tidy;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::{Mutex, PoisonError};
 
+use keyquake_formats::file_version::FileVersion;
 use tokio::sync::OnceCell;
 
 use archive::ImageName;
-use binary::Files;
+use binary::{App, Files};
 pub(crate) use binary::{APP, LAUNCHER, OWN};
 pub use content::ImageContent;
 
@@ -164,7 +166,7 @@ impl ImageSource {
     pub async fn check(&self, engine: &Engine) -> Result<(), DockerError> {
         match self {
             Self::Named(name) => loaded(engine, name).await.map(drop),
-            Self::Program(path) => binary::app_files(path).map(drop),
+            Self::Program(path) => App::find(path).map(drop),
         }
     }
 }
@@ -179,11 +181,20 @@ async fn find(
         ImageSource::Named(name) => return loaded(engine, name).await,
         ImageSource::Program(path) => path.clone(),
     };
-    let (content, files) = blocking(move || {
-        let files = binary::app_files(&path)?;
-        Ok((digest(&files), files))
-    })
-    .await?;
+    // Binaries are large, and every trial needs the same images.
+    static TAGS: Mutex<BTreeMap<Vec<FileVersion>, String>> = Mutex::new(BTreeMap::new());
+    let tags = || TAGS.lock().unwrap_or_else(PoisonError::into_inner);
+    let app = blocking(move || App::find(&path)).await?;
+    let versions = app.versions.clone();
+    let is_settled = versions.iter().all(FileVersion::is_settled);
+    let known = tags().get(&versions).cloned();
+    if let Some(tag) = known
+        && engine.touch(&tag).await?
+    {
+        return loaded(engine, &tag).await;
+    }
+    let (content, files) =
+        blocking(move || app.read().map(|files| (digest(&files), files))).await?;
     let tag = format!("{BINARY_REPOSITORY}:{}", short(&content));
     if !engine.touch(&tag).await? {
         let name = ImageName {
@@ -192,6 +203,9 @@ async fn find(
         };
         load(engine, move || Ok(files), APP, vec![name]).await?;
         *has_loaded = true;
+    }
+    if is_settled {
+        tags().insert(versions, tag.clone());
     }
     loaded(engine, &tag).await
 }

@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
-use std::time::{SystemTime, UNIX_EPOCH};
 
+use keyquake_formats::file_version::FileVersion;
 use sha2::{Digest, Sha256};
 
 use super::StoreError;
@@ -31,13 +30,6 @@ pub fn write_atomically(path: &Path, bytes: &[u8]) -> Result<(), StoreError> {
     })
 }
 
-/// Identifies one version of a file: device, inode, size, and ctime in nanoseconds.
-type FileVersion = (u64, u64, u64, i128);
-
-/// The minimum age, in nanoseconds, that a file must have for its digest to be cached. Timestamps are coarse, so a
-/// newer file could be modified again without its ctime changing.
-const SETTLED: i128 = 1_000_000_000;
-
 /// A cache of file digests. Binaries are large, and every trial of a campaign needs the same digests.
 static DIGESTS: Mutex<BTreeMap<FileVersion, String>> = Mutex::new(BTreeMap::new());
 
@@ -49,13 +41,12 @@ pub fn digest_file(path: &Path) -> Result<String, StoreError> {
     let known = || DIGESTS.lock().unwrap_or_else(PoisonError::into_inner);
     let digest = (|| -> io::Result<_> {
         let file = File::open(path)?;
-        let version = version(&file)?;
+        let version = FileVersion::of(&file.metadata()?);
         if let Some(digest) = known().get(&version) {
             return Ok(digest.clone());
         }
         let digest = digest(file)?;
-        let now = SystemTime::now().duration_since(UNIX_EPOCH);
-        if now.is_ok_and(|now| now.as_nanos() as i128 - version.3 > SETTLED) {
+        if version.is_settled() {
             known().insert(version, digest.clone());
         }
         Ok(digest)
@@ -67,18 +58,10 @@ pub fn digest_file(path: &Path) -> Result<String, StoreError> {
 ///
 /// Fails if the file cannot be read.
 pub fn cache_digest(path: &Path, digest: &str) -> Result<(), StoreError> {
-    let version = File::open(path)
-        .and_then(|file| version(&file))
-        .map_err(StoreError::io("read", path))?;
+    let data = fs::metadata(path).map_err(StoreError::io("read", path))?;
     let mut known = DIGESTS.lock().unwrap_or_else(PoisonError::into_inner);
-    known.insert(version, digest.to_owned());
+    known.insert(FileVersion::of(&data), digest.to_owned());
     Ok(())
-}
-
-fn version(file: &File) -> io::Result<FileVersion> {
-    let data = file.metadata()?;
-    let changed = i128::from(data.ctime()) * 1_000_000_000 + i128::from(data.ctime_nsec());
-    Ok((data.dev(), data.ino(), data.size(), changed))
 }
 
 /// Returns the digest of a reader's contents, in the format of [`digest_file`].

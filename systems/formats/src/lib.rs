@@ -6,6 +6,7 @@
 
 pub mod canary;
 pub mod cipher;
+pub mod file_version;
 pub mod keys;
 pub mod node_id;
 pub mod sidecar;
