@@ -15,10 +15,10 @@ fn main() {
     let release = env!("CARGO_PKG_VERSION");
     // Use the commit only if this package is the root of the repository. If the sources were copied into another
     // repository, its commit does not identify them.
-    let commit = git(&["rev-parse", "--show-prefix"])
+    let commit = output("git", &["rev-parse", "--show-prefix"])
         .filter(String::is_empty)
-        .and_then(|_| git(&["rev-parse", "--short=10", "HEAD"]));
-    let changes = git(&["status", "--porcelain", "--untracked-files=no"]);
+        .and_then(|_| output("git", &["rev-parse", "--short=10", "HEAD"]));
+    let changes = output("git", &["status", "--porcelain", "--untracked-files=no"]);
     let version = match (commit, changes) {
         (Some(commit), Some(changes)) if changes.is_empty() => format!("{release} ({commit})"),
         (Some(commit), _) => format!("{release} ({commit}, changed)"),
@@ -26,19 +26,29 @@ fn main() {
     };
     println!("cargo::rustc-env=KEYQUAKE_VERSION={version}");
 
-    avoid_relocations();
+    reduce_relocations();
 }
 
-/// Links an unoptimized build at a fixed address. As a position-independent executable it has about 200,000
-/// relocations, which take most of its startup time. Optimized builds, including all packages, keep ASLR.
-fn avoid_relocations() {
+/// A position-independent executable has over 100,000 relocations. They take most of the startup time of an unoptimized
+/// build, which is therefore linked at a fixed address. Optimized builds keep ASLR, and pack them, which saves 3 MB.
+fn reduce_relocations() {
     let variable = |name| env::var(name).unwrap_or_default();
-    // `-no-pie` conflicts with the `-static-pie` of a static build.
-    let is_dynamic = variable("CARGO_CFG_TARGET_ENV") == "gnu"
-        && !variable("CARGO_CFG_TARGET_FEATURE").contains("crt-static");
-    if is_dynamic && variable("OPT_LEVEL") == "0" {
-        println!("cargo::rustc-link-arg-bins=-no-pie");
+    if variable("CARGO_CFG_TARGET_ENV") != "gnu" {
+        return;
     }
+    // `-no-pie` conflicts with the `-static-pie` of a static build.
+    if variable("OPT_LEVEL") == "0" && !variable("CARGO_CFG_TARGET_FEATURE").contains("crt-static")
+    {
+        println!("cargo::rustc-link-arg-bins=-no-pie");
+    } else if variable("HOST") == variable("TARGET") && glibc_version() >= Some((2, 36)) {
+        println!("cargo::rustc-link-arg-bins=-Wl,-z,pack-relative-relocs");
+    }
+}
+
+fn glibc_version() -> Option<(u32, u32)> {
+    let text = output("getconf", &["GNU_LIBC_VERSION"])?;
+    let mut numbers = text.strip_prefix("glibc ")?.split('.').map(str::parse);
+    Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
 }
 
 /// Makes cargo watch every `src` directory, searching at most `depth` levels down.
@@ -57,9 +67,9 @@ fn watch_sources(dir: &Path, depth: u8) {
     }
 }
 
-/// Runs git and returns its output, or `None` if git is not installed or fails.
-fn git(args: &[&str]) -> Option<String> {
-    let output = Command::new("git")
+/// Runs a command and returns its output, or `None` if it is not installed or fails.
+fn output(command: &str, args: &[&str]) -> Option<String> {
+    let output = Command::new(command)
         .env("GIT_OPTIONAL_LOCKS", "0")
         .args(args)
         .output()
