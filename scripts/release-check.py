@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks keyquake's verdicts on real stores.
+"""Checks the verdicts of keyquake's Debian package on real stores, in Docker and without root.
 
     scripts/release-check.py BINARIES DIR [ITEM...]
 
@@ -14,32 +14,45 @@ import argparse
 import fcntl
 import hashlib
 import json
+import math
 import os
 import shlex
 import shutil
 import signal
 import subprocess
 import sys
+import tempfile
 import time
 import tomllib
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass, field
-from functools import cache, partial
+from functools import cache
 from pathlib import Path
 from typing import Any
 
 ROOT = Path(__file__).resolve().parent.parent
 TRACK_RECORD = ROOT / "docs/track-record.toml"
-FINDING_PLAN = ROOT / "docs/plans/track-record/rotated-killed.toml"
-FINDING = "F-e2nd"
+PACKAGE = "keyquake.deb"
+DOCKER = ("--runtime", "docker")
 INCONCLUSIVE_MAX = 0.05
 GATE_CACHE = "runs/.gate-cache"
 ROTATION_KILLS = {"leader-kill-in-rotation", "follower-kill-in-rotation"}
-# A gate must name at least one ID of its bug as a regression.
-DELETED_MEMBERS = {"F-qnek"}
 EARLY_OR_STALE_PROGRESS = {"F-r8bs", "F-x8gy"}
-REUSED_NONCE = {"F-sjxb"}
-PLAINTEXT_VALUES = {"F-r2r9"}
+DELETED_MEMBERS = "F-qnek"
+WEEK_MINUTES = 60
+WEEK_CAMPAIGN = """\
+format = 1
+system = "elastickv"
+time = "10s"
+known = "known-findings.toml"
+on-new = 'echo "$KEYQUAKE_FINDING" >> notified'
+
+[combine]
+runtime = ["docker"]
+faults = ["none", "kill"]
+workload = ["deletion", "register"]
+"""
 
 
 class Failure(Exception):
@@ -60,51 +73,47 @@ class Workspace:
     # The item passes only if the track record has each of these findings.
     to_trace: set[str] = field(default_factory=set)
 
-    def execute(
-        self, command: list[str], variables: dict[str, str], codes: tuple[int, ...] = (0,),
-        minutes: int | None = None,
+    def run(
+        self, *args: object, codes: tuple[int, ...] = (0,), minutes: float | None = None,
+        until: Callable[[], object] | None = None,
     ) -> str:
-        name = f"`{Path(command[0]).name} {command[1]}`"
-        environment = {**os.environ, "PATH": f"{self.binaries}:{os.environ['PATH']}", **variables}
-        with open(self.directory / "log", "a") as log:
+        """Runs keyquake, and interrupts it once `until` holds."""
+        name = f"`keyquake {args[0]}`"
+        command = [str(arg) for arg in (self.directory / "package/usr/bin/keyquake", *args)]
+        environment = {
+            **os.environ, "PATH": f"{self.binaries}:{os.environ['PATH']}",
+            "KEYQUAKE_RESULTS": str(self.directory / "runs"),
+        }
+        deadline = time.monotonic() + 60 * (math.inf if minutes is None else minutes)
+        with open(self.directory / "log", "a") as log, tempfile.TemporaryFile("w+") as stdout:
             print("$", shlex.join(command), file=log, flush=True)
             # In its own process group, the command receives one signal on Ctrl-C, and can clean up.
             child = subprocess.Popen(
-                command, cwd=self.directory, env=environment, text=True, process_group=0,
-                stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=log,
+                command, cwd=self.directory, env=environment, process_group=0,
+                stdin=subprocess.DEVNULL, stdout=stdout, stderr=log,
             )
             try:
-                output, _ = child.communicate(timeout=minutes and 60 * minutes)
-            except subprocess.TimeoutExpired:
-                raise Failure(f"{name} took more than {minutes} min") from None
+                while child.poll() is None and not (until and until()):
+                    require(time.monotonic() < deadline, f"{name} exceeded its time limit")
+                    with suppress(subprocess.TimeoutExpired):
+                        child.wait(timeout=5)
             finally:
-                if child.returncode is None:
+                if child.poll() is None:
                     os.killpg(child.pid, signal.SIGTERM)
-                    log.write(child.communicate()[0])
-            log.write(output)
+                    child.wait()
+                stdout.seek(0)
+                output = stdout.read()
+                log.write(output)
         require(child.returncode in codes, f"{name} exited with {child.returncode}")
         return output
 
-    def run(self, *args: object, codes: tuple[int, ...] = (0,), minutes: int | None = None) -> str:
-        command = [str(arg) for arg in (self.binaries / "keyquake", *args)]
-        variables = {"KEYQUAKE_RESULTS": str(self.directory / "runs")}
-        return self.execute(command, variables, codes, minutes)
-
     def report(
-        self, *args: object, codes: tuple[int, ...] = (0,), minutes: int | None = None,
+        self, *args: object, codes: tuple[int, ...] = (0,), minutes: float | None = None,
     ) -> Any:
         return json.loads(self.run(*args, "--json", codes=codes, minutes=minutes))
 
     def elastickv(self, binary: str) -> list[object]:
         return ["--system", "elastickv", "--binary", self.binaries / binary]
-
-    def reference(self, name: str, *args: str) -> Path:
-        """Writes a script that starts the reference store with additional arguments."""
-        path = self.directory / name
-        store = shlex.quote(str(self.binaries / "keyquake"))
-        path.write_text(f'#!/bin/sh\nexec {store} "$@" {shlex.join(args)}\n')
-        path.chmod(0o755)
-        return path
 
     def findings(self) -> set[str]:
         return {finding["id"] for finding in self.report("findings")}
@@ -113,7 +122,7 @@ class Workspace:
 def harmless(work: Workspace, minutes: int = 20) -> str:
     started = time.monotonic()
     report = work.report(
-        "gate", *work.elastickv("elastickv-harmless"),
+        "gate", *work.elastickv("elastickv-harmless"), *DOCKER,
         "--previous-binary", work.binaries / "elastickv", minutes=minutes,
     )
     require(not report["tested"]["are_identical"], "elastickv-harmless is identical to elastickv")
@@ -127,50 +136,24 @@ def harmless_cached(work: Workspace) -> str:
     return harmless(work, minutes=10)
 
 
-def regression(
-    work: Workspace, system: str, plan: str, expected: set[str], candidate: Path,
-    previous: Path | str,
-) -> str:
+def etcd_regression(work: Workspace) -> str:
     # The whole suite would run every other plan before it compares the builds.
     (work.directory / "gate.toml").write_text(
-        f'format = 1\nsystem = "{system}"\n[gate]\nsuite = ["{plan}"]\n')
-    report = work.report(
-        "gate", "gate.toml", "--binary", candidate, "--previous-binary", previous, codes=(1,))
-    named = {one["id"]: one for one in report.get("compared", []) if one["result"] == "regression"}
-    matches = sorted(expected & named.keys())
-    require(matches, f"the gate names {sorted(named)} instead of {' or '.join(sorted(expected))}")
-    return "; ".join(f"{finding}: {named[finding]['title']}" for finding in matches)
-
-
-def elastickv_regression(work: Workspace) -> str:
-    return regression(work, "elastickv", "deletion", DELETED_MEMBERS,
-                      work.binaries / "elastickv", f"6d={work.binaries}/elastickv-old")
-
-
-def etcd_regression(work: Workspace) -> str:
+        'format = 1\nsystem = "etcd"\n[gate]\nsuite = ["watch"]\n')
     # The older release is the candidate, so that a fixed bug appears as a regression.
-    return regression(work, "etcd", "watch", EARLY_OR_STALE_PROGRESS,
-                      work.binaries / "etcd-old", work.binaries / "etcd-new")
-
-
-def seeded_regression(bug: str, plan: str, expected: set[str], work: Workspace) -> str:
-    return regression(work, "reference", plan, expected,
-                      work.reference("candidate", "--bug", bug), work.reference("previous"))
-
-
-def gross_failures(work: Workspace) -> str:
-    work.execute([str(ROOT / "test"), "--slow", "failures::"], {
-        "CI": "1",  # Otherwise, the tests of a missing store would be skipped.
-        "KEYQUAKE_TEST_ELASTICKV": str(work.binaries / "elastickv"),
-        "KEYQUAKE_TEST_NATS": str(work.binaries / "nats-server"),
-    })
-    return "every cell has its expected finding"
+    report = work.report(
+        "gate", "gate.toml", *DOCKER, "--binary", work.binaries / "etcd-old",
+        "--previous-binary", work.binaries / "etcd-new", codes=(1,))
+    named = {one["id"]: one for one in report.get("compared", []) if one["result"] == "regression"}
+    matches = sorted(EARLY_OR_STALE_PROGRESS & named.keys())
+    require(matches, f"the gate names {sorted(named)} instead of the progress notifications")
+    return "; ".join(f"{finding}: {named[finding]['title']}" for finding in matches)
 
 
 def upgrade_in_docker(work: Workspace) -> str:
     # Known bugs of 6B can violate the run.
     faults = work.report(
-        "run", "--scenario", "6a-to-6b", "--system", "elastickv", "--runtime", "docker",
+        "run", "--scenario", "6a-to-6b", "--system", "elastickv", *DOCKER,
         *(f"--binary={release}={work.binaries}/elastickv-{release}" for release in ("6a", "6b")),
         codes=(0, 1),
     )["stats"]["faults"]
@@ -180,7 +163,7 @@ def upgrade_in_docker(work: Workspace) -> str:
 
 
 def rotation(work: Workspace, *args: object) -> str:
-    verdict = work.report("run", "--scenario", "rotation", *args, codes=(0, 1))
+    verdict = work.report("run", "--scenario", "rotation", *args, *DOCKER, codes=(0, 1))
     work.to_trace = work.findings()
     require(work.to_trace or verdict["verdict"] == "valid", "no finding explains the violation")
     ciphertexts = verdict["stats"]["encryption"]["ciphertexts"]
@@ -190,7 +173,7 @@ def rotation(work: Workspace, *args: object) -> str:
 
 def campaign(work: Workspace, duration: str, *args: object) -> Any:
     # The campaign as a whole is inconclusive if it had no time to try every setting.
-    return work.report("campaign", *args, "--time", duration, codes=(0, 1, 3))
+    return work.report("campaign", *args, *DOCKER, "--time", duration, codes=(0, 1, 3))
 
 
 def conclusive_trials(report: Any) -> str:
@@ -229,18 +212,54 @@ def elastickv_campaign(work: Workspace) -> str:
     return summary
 
 
-def stored_finding(work: Workspace) -> str:
-    stored = work.report("run", "--plan", FINDING_PLAN, *work.elastickv("elastickv"), codes=(1,))
-    require(FINDING in work.findings(), f"{FINDING_PLAN.name} does not show {FINDING}")
-    checked = work.report("check", "latest", codes=(1,))
-    require(checked["causes"] == stored["causes"], "`check` finds other causes than the run")
-    replayed = work.report("replay", FINDING)
-    require(replayed["shown"], f"`replay` does not reproduce {FINDING}")
-    work.run("shrink", FINDING)
-    shrunk = tomllib.loads((work.directory / f"{FINDING}.toml").read_text())["must"]["frequency"]
-    require(shrunk["shown"], f"the plan from `shrink` does not reproduce {FINDING}")
-    return (f"replayed in {replayed['shown']} of {replayed['trials']} trials, "
-            f"and in {shrunk['shown']} of {shrunk['trials']} after shrinking")
+def week(work: Workspace) -> str:
+    """Follows one bug of elastickv from its discovery to its fix and its return."""
+    started = time.monotonic()
+    broken, fixed = (f"6e={work.binaries}/elastickv-{name}" for name in ("broken", "fixed"))
+    steps: dict[str, float] = {}
+
+    def step(
+        name: str, *args: object, codes: tuple[int, ...], until: Callable[[], object] | None = None,
+    ) -> str:
+        before = time.monotonic()
+        left = WEEK_MINUTES - (before - started) / 60
+        output = work.run(*args, codes=codes, minutes=left, until=until)
+        steps[name] = (time.monotonic() - before) / 60
+        return output
+
+    def investigation() -> Any:
+        found = [one for one in work.report("findings") if one["id"] == DELETED_MEMBERS]
+        return (found and found[0].get("investigation")) or {}
+
+    def night(name: str, binary: str, is_morning: Callable[[], object]) -> str:
+        return step(name, "campaign", "night.toml", "--binary", binary, "--time", "8h",
+                    codes=(1, 3), until=is_morning)
+
+    def notifications() -> int:
+        path = work.directory / "notified"
+        return path.read_text().split().count(DELETED_MEMBERS) if path.exists() else 0
+
+    (work.directory / "night.toml").write_text(WEEK_CAMPAIGN)
+    night("reproducer", broken, lambda: investigation().get("reproducers") and notifications())
+    work.run("findings", "accept", DELETED_MEMBERS, "--reason", "issue 1")
+    step("proof", "replay", DELETED_MEMBERS, "--binary", fixed, "--previous-binary", broken,
+         codes=(0,))
+    night("marked as fixed", fixed, lambda: investigation().get("fix"))
+    require(investigation().get("fix"), f"{DELETED_MEMBERS} is not marked as fixed")
+
+    # The finding is accepted, and both builds have it, so only its fix makes it a regression.
+    (work.directory / "gate.toml").write_text(
+        'format = 1\nsystem = "elastickv"\nknown = "known-findings.toml"\n')
+    gate = step("gate", "gate", "gate.toml", *DOCKER, "--binary", broken,
+                "--previous-binary", broken, "--json", codes=(1,))
+    problems = [(one["kind"], one["name"]) for one in json.loads(gate)["problems"]]
+    require(("regression", DELETED_MEMBERS) in problems, f"the gate names {problems}")
+
+    night("regression", broken, lambda: notifications() > 1)
+    first = work.report("findings")[0]["id"]
+    require(first == DELETED_MEMBERS, f"`findings` starts with {first} instead of the regression")
+    require(investigation()["fix"].get("returned"), f"{DELETED_MEMBERS} is not a regression")
+    return "; ".join(f"{name}: {minutes:.1f} min" for name, minutes in steps.items())
 
 
 @dataclass
@@ -259,16 +278,10 @@ def all_items() -> list[Item]:
         Item("rotation-kms", ["elastickv-kms", "vault"],
              lambda work: rotation(work, *work.elastickv("elastickv-kms"), "--kms", "vault")),
         Item("rotation-vault", ["vault"], lambda work: rotation(work, "--system", "vault")),
-        Item("stored-finding", ["elastickv"], stored_finding),
-        Item("regression-elastickv", ["elastickv", "elastickv-old"], elastickv_regression),
+        Item("week", ["elastickv-broken", "elastickv-fixed"], week),
         Item("regression-etcd", ["etcd-new", "etcd-old"], etcd_regression),
-        Item("regression-nonces", [],
-             partial(seeded_regression, "epoch-restarts", "kill", REUSED_NONCE)),
-        Item("regression-upgrade", [],
-             partial(seeded_regression, "cleartext-values", "upgrade", PLAINTEXT_VALUES)),
         uncached,
         Item("harmless-cached", uncached.binaries, harmless_cached, after=uncached),
-        Item("gross-failures", ["elastickv", "nats-server", "vault"], gross_failures),
         Item("campaign-reference", [], reference_campaign),
         Item("campaign-etcd", ["etcd-new"], etcd_campaign),
         Item("campaign-elastickv", ["elastickv"], elastickv_campaign),
@@ -282,7 +295,7 @@ def digest(path: Path) -> str:
 
 
 def digests(item: Item, binaries: Path) -> dict[str, str]:
-    return {name: digest(binaries / name) for name in ["keyquake", *item.binaries]}
+    return {name: digest(binaries / name) for name in [PACKAGE, *item.binaries]}
 
 
 def result_of(item: Item, work: Workspace) -> tuple[str, str]:
@@ -313,6 +326,8 @@ def run_item(item: Item, work: Workspace) -> None:
         shutil.rmtree(work.directory)
     work.directory.mkdir(exist_ok=True)
     (work.directory / "log").touch()
+    subprocess.run(
+        ["dpkg-deb", "--extract", work.binaries / PACKAGE, work.directory / "package"], check=True)
     try:
         status, summary = "passed", item.check(work)
     except Failure as failure:
@@ -337,6 +352,9 @@ def main() -> int:
     args = parser.parse_args()
     binaries, directory = args.binaries.resolve(), args.dir.resolve()
 
+    if os.geteuid() == 0:
+        parser.error("run this as a user who can use Docker, because root hides permission errors")
+
     items = all_items()
     for prefix in args.item:
         if not any(item.name.startswith(prefix) for item in items):
@@ -346,7 +364,9 @@ def main() -> int:
     selected = [item for item in items if item.name.startswith(tuple(args.item or [""]))]
     # The binaries of earlier results are needed to check whether they have changed.
     started = [item for item in items if (directory / item.name).exists()]
-    needed = {"keyquake"}.union(*(item.binaries for item in selected + started))
+    needed = {name for item in selected + started for name in item.binaries}
+    if not (binaries / PACKAGE).is_file():
+        parser.error(f"add the package from scripts/release.sh to {binaries}, as {PACKAGE}")
     if missing := sorted(name for name in needed if not shutil.which(binaries / name)):
         parser.error(f"add these executables to {binaries}: {', '.join(missing)}")
 
