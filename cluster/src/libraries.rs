@@ -13,11 +13,9 @@ pub fn libraries_of(binary: &Path) -> io::Result<Vec<PathBuf>> {
     let Some(loader) = Elf::read(binary)?.and_then(|elf| elf.loader) else {
         return Ok(Vec::new());
     };
-    // `$ORIGIN` is the directory of the binary itself, not that of a link to it.
-    let ldd = Command::new("ldd")
-        .env("LC_ALL", "C")
-        .arg(binary.canonicalize()?)
-        .output();
+    // `$ORIGIN` is the directory of the binary itself, not that of a link to it. A copy in memory has no real path.
+    let binary = binary.canonicalize().unwrap_or_else(|_| binary.to_owned());
+    let ldd = Command::new("ldd").env("LC_ALL", "C").arg(binary).output();
     let failed =
         |reason: &str| io::Error::other(format!("`ldd` cannot list its libraries: {reason}"));
     let ldd = ldd.map_err(|error| failed(&error.to_string()))?;
@@ -56,6 +54,8 @@ pub fn place_libraries(libraries: &[PathBuf]) -> BTreeMap<PathBuf, PathBuf> {
 
 #[cfg(test)]
 mod tests {
+    use std::os::fd::AsRawFd;
+
     use super::*;
 
     #[test]
@@ -66,6 +66,10 @@ mod tests {
             names.any(|one| one.to_string_lossy().starts_with(name))
         };
         assert!(has("libc.") && has("ld-"), "{libraries:?}");
+        let mut copy = tempfile::tempfile().unwrap();
+        io::copy(&mut std::fs::File::open("/bin/bash").unwrap(), &mut copy).unwrap();
+        let path = format!("/proc/{}/fd/{}", std::process::id(), copy.as_raw_fd());
+        assert_eq!(libraries_of(Path::new(&path)).unwrap(), libraries);
         assert!(libraries_of(Path::new("/etc/passwd")).unwrap().is_empty());
     }
 

@@ -65,8 +65,7 @@ pub enum DockerError {
     )]
     ShellLine { name: String, line: String },
     #[error(
-        "no image for release {0}; pass --image {0}=NAME (or --image NAME for all releases), or pass a static \
-         binary with --binary"
+        "no image for release {0}; pass --image {0}=NAME (or --image NAME for all releases), or --binary {0}=PATH"
     )]
     NoImageForRelease(String),
     #[error("cannot build an image from {}: {reason}", path.display())]

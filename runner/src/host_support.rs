@@ -87,6 +87,7 @@ impl HostSupport {
             .map_err(RunError::plan)?;
         check_runtime_of(programs, runtime)?;
         let specs = rehearse(plan, programs, &self.network_of(plan))?;
+        let programs = programs.or_on_path(system).map_err(RunError::plan)?;
         let needs_images = !runtime.is_process() && !keyquake_systems::facts(system).is_built_in;
         if let Some(spec) = specs
             .iter()

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use jiff::Timestamp;
 use keyquake_cluster::{NetworkKind, NodeSpec};
 use keyquake_docker::ImageSource;
-use keyquake_plan::{Plan, Programs, RuntimeName};
+use keyquake_plan::{Plan, Programs};
 use keyquake_results::{
     BinaryInfo, HostInfo, NetworkInfo, NodeInfo, RUN_FORMAT, RunDir, RunInfo, digest_file,
     shell_quote,
@@ -73,17 +73,14 @@ pub fn binaries(
     given: &Programs,
 ) -> anyhow::Result<Vec<BinaryInfo>> {
     let is_built_in = keyquake_systems::facts(plan.cluster.system).is_built_in;
-    let in_image = plan.cluster.runtime == RuntimeName::Docker && !is_built_in;
     let mut binaries: BTreeMap<PathBuf, BTreeSet<String>> = BTreeMap::new();
     for spec in &builds.starts {
         let path = match given.of(&spec.release) {
             // In Docker, the image was built from this binary.
             Some(ImageSource::Program(path)) => std::path::absolute(path)?,
             // The command may start with another program, such as a shell.
-            None if !in_image => {
-                (plan.cluster.system.on_path()?).unwrap_or_else(|| spec.launch.program.clone())
-            }
-            _ => continue,
+            None => (plan.cluster.system.on_path()?).unwrap_or_else(|| spec.launch.program.clone()),
+            Some(ImageSource::Named(_)) => continue,
         };
         let releases = binaries.entry(path).or_default();
         releases.insert(spec.release.clone());

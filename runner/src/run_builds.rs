@@ -25,9 +25,15 @@ impl RunBuilds {
     /// Fails if the plan cannot run on this host.
     pub fn check(plan: &Plan, options: &RunOptions, host: &HostSupport) -> Result<Self, RunError> {
         let pinned = Arc::<PinnedBinaries>::default();
+        let mut given = options.programs.clone();
+        if !plan.cluster.runtime.is_process() {
+            given = given
+                .or_on_path(plan.cluster.system)
+                .map_err(RunError::plan)?;
+        }
         let programs = match &options.pinned {
-            Some(shared) => shared.pin_programs(&pinned, &options.programs),
-            None => options.programs.clone(),
+            Some(shared) => shared.pin_programs(&pinned, &given),
+            None => given,
         };
         let starts = host.check(plan, &programs)?;
         if let Some(shared) = &options.pinned {

@@ -25,11 +25,6 @@ fn a_dry_run_is_refused_like_the_real_command() {
         ("gate step.toml", 2, "cannot run the plan save.toml"),
         ("campaign step.toml", 2, "cannot run the plan save.toml"),
         (
-            "gate --system etcd --runtime docker",
-            2,
-            "no candidate build",
-        ),
-        (
             "campaign --system reference --results server/runs",
             4,
             "server",

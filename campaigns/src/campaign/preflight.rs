@@ -49,13 +49,7 @@ fn has_build(file: &CampaignFile, programs: &Programs) -> anyhow::Result<()> {
     if programs.all().next().is_some() {
         return Ok(());
     }
-    let store = keyquake_systems::facts(file.system);
-    let has_containers = file
-        .combine
-        .runtimes()
-        .iter()
-        .any(|runtime| !runtime.is_process());
-    if store.needs_binaries || has_containers && !store.is_built_in {
+    if keyquake_systems::facts(file.system).needs_binaries {
         return Err(anyhow!(
             "the campaign has no build of the store `{}`; pass --binary or --image, or set `binary` in the campaign file",
             file.system

@@ -101,20 +101,17 @@ impl GateBuilds {
         {
             let system = plan.cluster.system;
             let store = keyquake_systems::facts(system);
-            // Only a process can run the server on the `PATH`.
             let needs_build = if store.is_built_in {
                 self.previous.is_some()
             } else {
-                store.needs_binaries || !plan.cluster.runtime.is_process()
+                store.needs_binaries
             };
             ensure!(
                 !needs_build,
                 "the gate has no candidate build of the store `{system}`; pass --binary or --image, or set `binary` in \
                  the gate file"
             );
-            if plan.cluster.runtime.is_process() {
-                system.on_path()?;
-            }
+            system.on_path()?;
         }
         Ok(identities)
     }

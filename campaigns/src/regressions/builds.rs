@@ -81,12 +81,7 @@ impl KeptBuilds {
         file: &CampaignFile,
         programs: &Programs,
     ) -> anyhow::Result<KeptBuilds> {
-        let (system, mut programs) = (file.system, programs.clone());
-        if programs.all().next().is_none()
-            && let Some(path) = system.on_path()?
-        {
-            programs.add(None, ImageSource::Program(path));
-        }
+        let (system, programs) = (file.system, programs.or_on_path(file.system)?);
         let name = format!("{:016x}", stable_hash(system.to_string().as_bytes()));
         let identity = identify(system, &programs)?;
         let mut builds = KeptBuilds {

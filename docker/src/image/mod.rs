@@ -14,8 +14,8 @@ use keyquake_formats::file_version::FileVersion;
 use tokio::sync::OnceCell;
 
 use archive::ImageName;
-use binary::{App, Files};
 pub(crate) use binary::{APP, LAUNCHER, OWN};
+use binary::{App, Files};
 pub use content::ImageContent;
 
 use crate::engine::{Engine, ImageFacts};

@@ -74,6 +74,18 @@ impl Programs {
         })
     }
 
+    /// Returns these builds or, if there are none, the store's server on the `PATH`, if it uses one.
+    #[doc(hidden)]
+    pub fn or_on_path(&self, system: SystemName) -> Result<Programs, SystemError> {
+        let mut programs = self.clone();
+        if programs.0.is_empty()
+            && let Some(path) = system.on_path()?
+        {
+            programs.add(None, ImageSource::Program(path));
+        }
+        Ok(programs)
+    }
+
     /// Returns only the binaries and images that these releases use.
     #[doc(hidden)]
     pub fn used_by(&self, releases: impl IntoIterator<Item = String>) -> Programs {

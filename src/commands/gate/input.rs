@@ -19,7 +19,6 @@ use keyquake_campaigns::gate::record::excerpt;
 use keyquake_campaigns::gate::recorded::RecordExcerpt;
 use keyquake_campaigns::gate::report::TestedBuilds;
 use keyquake_campaigns::gate::session::GateOutline;
-use keyquake_docker::ImageSource;
 use keyquake_results::shell_quote;
 use keyquake_runner::HostSupport;
 use keyquake_trials::binaries;
@@ -310,11 +309,8 @@ fn builds(args: &GateArgs, file: &CampaignFile) -> anyhow::Result<GateBuilds> {
         })
         .transpose()?;
     // An upgrade runs both builds, so a candidate from the `PATH` must be named too.
-    if (previous.is_some() && file.gate.suite.is_on() || args.record.is_some())
-        && candidate.all().next().is_none()
-        && let Some(path) = file.system.on_path()?
-    {
-        candidate.add(None, ImageSource::Program(path));
+    if previous.is_some() && file.gate.suite.is_on() || args.record.is_some() {
+        candidate = candidate.or_on_path(file.system)?;
     }
     Ok(GateBuilds {
         // A record has the trials that a gate would run on its previous release.

@@ -28,6 +28,23 @@ fn a_run_in_containers_is_valid_and_cleans_up() {
     assert!(!run_dir.join("agents").exists());
 }
 
+/// Debian's etcd is linked dynamically.
+#[test]
+fn etcd_from_the_path_runs_in_containers() {
+    let scene = Scene::new();
+    let options = "--system etcd --runtime docker";
+    for command in ["campaign", "gate"] {
+        let line = format!("{command} {options} --dry-run");
+        let output = scene.run(&Vec::from_iter(line.split(' ')));
+        assert_eq!(output.code, 0, "{}", output.stderr);
+    }
+    let line = format!("run {options} --faults none --time 4s");
+    let output = scene.conclusive(&Vec::from_iter(line.split(' ')));
+    assert_eq!(output.code, 0, "{}{}", output.stdout, output.stderr);
+    let info = std::fs::read_to_string(scene.run_dir().join("run.json")).expect("run.json");
+    assert!(info.contains("bin/etcd\""), "{info}");
+}
+
 /// A plan that saves a node's files, adds a member, and triggers a pause and a power loss.
 const STEPS_AND_TRIGGERS: &str = r#"
 format = 1
