@@ -66,15 +66,24 @@ fn needs_stage(file: &CampaignFile) -> bool {
         && file.combine.faults.iter().any(|name| name == OPERATOR)
 }
 
-/// Returns the release to assume if the file needs one but lists none. This is the newest stage that has a binary,
-/// where a binary without a release name counts as the default stage.
+/// Returns the release to assume if the file lists none, and needs a stage or has only named binaries. This is the newest
+/// release that has a binary, where a binary without a release name counts as the default stage.
 pub(super) fn assumed_release(file: &CampaignFile, binaries: &Programs) -> Option<String> {
+    if !file.combine.release.is_empty() {
+        return None;
+    }
+    if !needs_stage(file) {
+        let names: Vec<&str> = binaries
+            .all()
+            .map(|(name, _)| name)
+            .collect::<Option<_>>()?;
+        return newest(names.into_iter()).ok()?.map(str::to_owned);
+    }
     let stages = binaries.all().filter_map(|(name, _)| match name {
         Some(name) => stage(&name.to_ascii_lowercase()),
         None => Some(Release::DEFAULT),
     });
-    (file.combine.release.is_empty() && needs_stage(file))
-        .then(|| stages.max().unwrap_or(Release::DEFAULT).to_string())
+    Some(stages.max().unwrap_or(Release::DEFAULT).to_string())
 }
 
 /// Prints a warning for each listed release whose operator steps cannot be generated.
@@ -105,6 +114,24 @@ pub fn warn_of_missing(releases: &[String]) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn assumes_the_newest_named_release_without_operator_steps() {
+        for (binaries, expected) in [
+            ("'6d=./a', '6e=./b'", Some("6e")),
+            ("'v1.9=./a', 'v1.10=./b'", Some("v1.10")),
+            ("'6d=./a', './b'", None),
+        ] {
+            let text = format!(
+                "format = 1\nsystem = 'elastickv'\nbinary = [{binaries}]\n[combine]\nfaults = ['kill']"
+            );
+            let file = CampaignFile::parse(&text).unwrap();
+            assert_eq!(
+                assumed_release(&file, &file.programs().unwrap()).as_deref(),
+                expected
+            );
+        }
+    }
 
     #[test]
     fn skips_releases_without_a_binary() {
