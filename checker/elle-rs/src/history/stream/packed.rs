@@ -36,6 +36,19 @@ pub(super) fn reject_archive(start: &[u8]) -> io::Result<()> {
     Err(io::Error::new(io::ErrorKind::Unsupported, reason))
 }
 
+/// Rejects text in an unsupported encoding, in which ASCII characters come with zero bytes. A log that was truncated
+/// while it was open starts with zeros only.
+pub(super) fn reject_wide_text(start: &[u8]) -> io::Result<()> {
+    if !start
+        .first_chunk::<4>()
+        .is_some_and(|start| start.contains(&0) && *start != [0; 4])
+    {
+        return Ok(());
+    }
+    let reason = "it has zero bytes, like UTF-32, or UTF-16 without a byte-order mark; convert it to UTF-8 with iconv";
+    Err(io::Error::new(io::ErrorKind::Unsupported, reason))
+}
+
 /// Converts input that has a byte-order mark to UTF-8 without it. `start` holds its first bytes.
 pub(super) fn as_utf8(start: &mut Vec<u8>, rest: Input) -> io::Result<Input> {
     let Some((encoding, _)) = Encoding::for_bom(start) else {

@@ -191,6 +191,7 @@ impl Reader {
         let is_own = start.starts_with(&file::MAGIC);
         if !is_own && format != Some(Format::Keyquake) {
             input = packed::as_utf8(&mut start, input).map_err(io)?;
+            packed::reject_wide_text(&start).map_err(io)?;
         }
         let origin = Origin {
             path: path.to_owned(),

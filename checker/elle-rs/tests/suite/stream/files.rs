@@ -41,6 +41,12 @@ fn reads_utf8_with_bom_and_utf16() {
                 assert_eq!(to_edn(reader(&file, format).unwrap()).unwrap(), plain);
             }
         }
+        let utf32 = "\u{feff}".chars().chain(text.chars());
+        let utf32 = Vec::from_iter(utf32.flat_map(|c| (c as u32).to_le_bytes()));
+        for file in [&utf32[..], &utf16(text, u16::to_le_bytes)[2..]] {
+            let error = reader(file, None).err().unwrap().to_string();
+            assert!(error.contains("convert it to UTF-8"), "{error}");
+        }
     }
     // Repeat the text so that surrogate pairs straddle the decoder's buffer boundaries. Then truncate it in the middle
     // of a character.
