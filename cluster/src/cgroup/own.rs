@@ -33,8 +33,9 @@ impl OwnCgroup {
                     None => mount.fs_type == "cgroup2",
                 })?;
             let point = root.join(mount.mount_point.strip_prefix("/").ok()?);
-            // A container sees its own cgroup at the mount point.
+            // The mount point stands in for a cgroup outside the mount, or outside the cgroup namespace.
             let below = Path::new(&group.pathname).strip_prefix(&mount.root);
+            let below = below.ok().filter(|below| !below.starts_with(".."));
             let below = below.unwrap_or(Path::new("")).ancestors();
             let dirs = below.map(|one| PathBuf::from_iter(point.join(one).components()));
             Some(OwnCgroup {
@@ -71,8 +72,7 @@ mod tests {
 27 25 0:25 /docker/ab /memory rw master:1 - cgroup cgroup rw,memory
 28 25 0:26 / /v\\0402 rw - cgroup2 cgroup2 rw,nsdelegate
 ";
-        let groups =
-            "5:pids:/\n4:memory:/elsewhere\n3:cpu,cpuacct:/docker/ab/inner\n0::/slice/removed\n";
+        let groups = "5:pids:/\n4:memory:/docker/ab/../other\n3:cpu,cpuacct:/docker/ab/inner\n0::/slice/removed\n";
         fs::write(path("proc/self/mountinfo"), mounts).unwrap();
         fs::write(path("proc/self/cgroup"), groups).unwrap();
         let all = OwnCgroup::all(root.path()).unwrap();
