@@ -215,7 +215,7 @@ def elastickv_campaign(work: Workspace) -> str:
 def week(work: Workspace) -> str:
     """Follows one bug of elastickv from its discovery to its fix and its return."""
     started = time.monotonic()
-    broken, fixed = (f"6e={work.binaries}/elastickv-{name}" for name in ("broken", "fixed"))
+    broken, fixed = (f"6d={work.binaries}/elastickv-{name}" for name in ("broken", "fixed"))
     steps: dict[str, float] = {}
 
     def step(
