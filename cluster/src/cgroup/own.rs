@@ -33,7 +33,7 @@ impl OwnCgroup {
                     None => mount.fs_type == "cgroup2",
                 })?;
             let point = root.join(mount.mount_point.strip_prefix("/").ok()?);
-            // The mount point stands in for a cgroup outside the mount, or outside the cgroup namespace.
+            // If the cgroup is outside the mount or the cgroup namespace, use the mount point.
             let below = Path::new(&group.pathname).strip_prefix(&mount.root);
             let below = below.ok().filter(|below| !below.starts_with(".."));
             let below = below.unwrap_or(Path::new("")).ancestors();
