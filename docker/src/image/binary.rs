@@ -52,7 +52,7 @@ impl App {
         let find = || {
             Elf::read(binary)?.ok_or_else(|| {
                 Error::other(
-                    "it is not an ELF file; build an image with it, and pass that with --image",
+                    "it is truncated or not an ELF file; to run a script, pass an image with --image",
                 )
             })?;
             let mut sources = place_libraries(&libraries_of(binary)?);

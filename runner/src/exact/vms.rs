@@ -110,19 +110,12 @@ pub fn programs(plan: &Plan, options: &RunOptions) -> anyhow::Result<Vec<Program
     let mut binaries = vec![binary(None, &own, BINARY.into())?];
     // If all nodes run one release, drop the release name from its binary, so that the run is the same whether or not
     // the user passed that name.
-    let given: Vec<_> = match only_release(plan).and_then(|one| options.programs.of(one)) {
+    let programs = options.programs.or_on_path(system)?;
+    let given: Vec<_> = match only_release(plan).and_then(|one| programs.of(one)) {
         Some(source) => vec![(None, source)],
-        None => options.programs.all().collect(),
+        None => programs.all().collect(),
     };
-    let on_path = if given.is_empty() {
-        system.on_path()?.map(ImageSource::Program)
-    } else {
-        None
-    };
-    let all = given
-        .into_iter()
-        .chain(on_path.iter().map(|one| (None, one)));
-    for (number, (release, source)) in all.enumerate() {
+    for (number, (release, source)) in given.into_iter().enumerate() {
         let ImageSource::Program(path) = source else {
             bail!(
                 "exact runs do not support container images; pass the store's binary with --binary"
