@@ -2,7 +2,7 @@
 
 use keyquake_findings::shortened;
 use keyquake_results::counted;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::history::StoredCampaign;
 use super::page::{minute, partition};
@@ -28,7 +28,7 @@ pub struct CampaignPage<'a> {
 
 impl CampaignPage<'_> {
     /// Renders the body of the page. `tested` names the builds, and `live` follows the campaign's findings.
-    pub fn body(&self, campaign: &StoredCampaign, tested: Option<&str>, live: &Markup) -> Markup {
+    pub fn body(&self, campaign: &StoredCampaign, tested: Option<&str>, live: &Html) -> Html {
         let verdict = campaign.verdict;
         let [current, others] = partition(&self.findings);
         let (absent, earlier): (Vec<_>, Vec<_>) = others
@@ -81,7 +81,7 @@ impl CampaignPage<'_> {
     }
 
     /// Renders findings in their groups, or nothing if there are none.
-    pub fn list(&self, title: &str, findings: &[&ListedFinding]) -> Markup {
+    pub fn list(&self, title: &str, findings: &[&ListedFinding]) -> Html {
         let groups = ListedGroup::all(findings.iter().copied());
         let (first, rest) = groups.split_at(groups.len().min(ROWS));
         html! {
@@ -96,7 +96,7 @@ impl CampaignPage<'_> {
         }
     }
 
-    fn table(&self, groups: &[ListedGroup<'_>]) -> Markup {
+    fn table(&self, groups: &[ListedGroup<'_>]) -> Html {
         let heads = [
             "Finding",
             "Severity",
@@ -122,7 +122,7 @@ impl CampaignPage<'_> {
         }
     }
 
-    fn row(&self, one: &ListedFinding, is_first: bool) -> Markup {
+    fn row(&self, one: &ListedFinding, is_first: bool) -> Html {
         let (finding, status) = (&one.finding, one.status());
         let needs = one
             .investigation

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use keyquake_results::{document, write_atomically};
 use keyquake_trials::TRIAL_NOTE;
-use maud::Markup;
+use maud::Html;
 
 use super::history::StoredCampaign;
 use super::html::CampaignPage;
@@ -56,6 +56,6 @@ fn html(summary: &CampaignSummary, results: &Path) -> String {
         .map(|system| tested(system, &summary.builds, &summary.build_names));
     document(
         &campaign.title(),
-        &page.body(&campaign, tested.as_deref(), &Markup::default()),
+        &page.body(&campaign, tested.as_deref(), &Html::default()),
     )
 }

@@ -5,7 +5,7 @@ use std::fmt::Write;
 use keyquake_judge::Verdict;
 use keyquake_results::document;
 use keyquake_results::escape::markdown::inline;
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 /// A table with a heading. An empty table is not rendered.
 pub struct Section {
@@ -40,8 +40,8 @@ impl<T: Into<String>> From<T> for LinkedText {
 pub fn page_with(
     (title, heading): (&str, &str),
     verdict: Verdict,
-    lines: &Markup,
-    main: &Markup,
+    lines: &Html,
+    main: &Html,
 ) -> String {
     let body = html! {
         header {
@@ -62,11 +62,11 @@ pub fn report_url(run: &str) -> String {
 }
 
 impl LinkedText {
-    pub fn html(&self) -> Markup {
+    pub fn html(&self) -> Html {
         self.linked(&|run| Some(report_url(run)))
     }
 
-    fn linked(&self, run_url: &dyn Fn(&str) -> Option<String>) -> Markup {
+    fn linked(&self, run_url: &dyn Fn(&str) -> Option<String>) -> Html {
         match self.is_run.then(|| run_url(&self.text)).flatten() {
             Some(url) => html! { a href=(url) { (self.text) } },
             None => html! { (self.text) },
@@ -107,7 +107,7 @@ impl Section {
         text
     }
 
-    pub fn html(&self) -> Markup {
+    pub fn html(&self) -> Html {
         table(self.title, self.heads, &self.rows, &|run| {
             Some(report_url(run))
         })
@@ -117,10 +117,10 @@ impl Section {
 /// Renders a table with its heading, unless it is empty.
 pub fn table(
     title: &str,
-    heads: &[impl Render],
+    heads: &[impl ToHtml],
     rows: &[Vec<LinkedText>],
     run_url: &dyn Fn(&str) -> Option<String>,
-) -> Markup {
+) -> Html {
     html! {
         @if !rows.is_empty() {
             h2 { (title) }
@@ -131,10 +131,10 @@ pub fn table(
 
 /// Renders a table without a heading.
 pub fn rows_only(
-    heads: &[impl Render],
+    heads: &[impl ToHtml],
     rows: &[Vec<LinkedText>],
     run_url: &dyn Fn(&str) -> Option<String>,
-) -> Markup {
+) -> Html {
     html! {
         table class="rows" {
             thead { tr { @for head in heads { th scope="col" { (head) } } } }

@@ -75,7 +75,7 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
         let _ = fs::remove_file(&target);
         if kind.is_dir() {
             fs::create_dir_all(&target)?;
-            dirs.push((target, entry.metadata()?.permissions()));
+            dirs.push((target, source.metadata()?.permissions()));
         } else if kind.is_symlink() {
             std::os::unix::fs::symlink(fs::read_link(source)?, &target)?;
         } else if kind.is_file() {

@@ -6,7 +6,7 @@ use elle_rs::history::Kind;
 use keyquake_campaigns::gate::speed::percentile_ms;
 use keyquake_judge::Judgement;
 use keyquake_results::{Completion, RunInfo, counted};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use super::recording::Recording;
@@ -148,7 +148,7 @@ pub fn side_by_side<'a>(
     groups
 }
 
-pub fn table(one: &[Fact], other: &[Fact]) -> Markup {
+pub fn table(one: &[Fact], other: &[Fact]) -> Html {
     html! {
         @for (group, lines) in side_by_side(one, other) {
             h2 { (group) }

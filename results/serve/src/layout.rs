@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use keyquake_judge::Verdict;
 use keyquake_results::{STYLE, verdict_badge};
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use sha2::{Digest, Sha256};
 
@@ -38,7 +38,7 @@ pub struct Page {
     pub title: String,
     /// The number of directory levels between the page and the index page.
     pub depth: usize,
-    pub body: Markup,
+    pub body: Html,
     /// The only script that the page may run.
     pub script: Option<&'static str>,
     /// The number of seconds after which the browser reloads the page.
@@ -48,7 +48,7 @@ pub struct Page {
 }
 
 impl Page {
-    pub fn new(title: impl Into<String>, depth: usize, body: Markup) -> Page {
+    pub fn new(title: impl Into<String>, depth: usize, body: Html) -> Page {
         Page {
             title: title.into(),
             depth,
@@ -69,13 +69,13 @@ impl Page {
                     meta http-equiv="Content-Security-Policy" content=(policy(self.script));
                     @if let Some(seconds) = self.reload_s { meta http-equiv="refresh" content=(seconds); }
                     title { (self.title) " – keyquake" }
-                    style { (PreEscaped(ALL_STYLES.as_str())) }
+                    style { (Html::from_already_escaped_const(&ALL_STYLES)) }
                 }
                 body {
                     (navigation(self.depth))
                     @if self.is_old { p.soft role="status" { "Newer runs are still loading. Reload this page to see them." } }
                     (self.body)
-                    @if let Some(script) = self.script { script { (PreEscaped(script)) } }
+                    @if let Some(script) = self.script { script { (Html::from_already_escaped_const(script)) } }
                 }
             }
         };
@@ -83,7 +83,7 @@ impl Page {
     }
 }
 
-fn navigation(depth: usize) -> Markup {
+fn navigation(depth: usize) -> Html {
     html! {
         nav.site aria-label="Pages" {
             a href={ (up(depth)) "index.html" } { "Latest campaign" }
@@ -127,13 +127,13 @@ fn digest(text: &str) -> String {
 }
 
 /// Renders a verdict with its symbol, so that it is readable without color.
-pub fn verdict(verdict: Option<Verdict>) -> Markup {
+pub fn verdict(verdict: Option<Verdict>) -> Html {
     let missing =
         || html! { span.verdict.inconclusive { span aria-hidden="true" { "–" } " no verdict" } };
     verdict.map_or_else(missing, verdict_badge)
 }
 
 /// Renders a command that the user can select with a single click.
-pub fn command(text: &str) -> Markup {
+pub fn command(text: &str) -> Html {
     html! { pre.command { (text) } }
 }

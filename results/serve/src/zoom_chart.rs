@@ -2,7 +2,7 @@
 
 use keyquake_results::chart::{self, round};
 use keyquake_results::{Completion, Counts, RunInfo, TimeChart, seconds};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::recording::Recording;
 
@@ -76,7 +76,7 @@ impl Window {
 }
 
 /// Renders the links for zooming and panning.
-pub fn links(window: Window, end_ns: u64) -> Markup {
+pub fn links(window: Window, end_ns: u64) -> Html {
     let full = Window::full(end_ns);
     let length = window.length_ns();
     let middle = window.from_ns + length / 2;
@@ -113,7 +113,7 @@ pub fn render(
     window: Window,
     timestamps: &[u64],
     is_linked: bool,
-) -> Markup {
+) -> Html {
     let time = TimeChart::detailed(info, &run.collected, window.from_ns..window.until_ns);
     let leaders_top = time.top();
     let top = leaders_top + TimeChart::BAR_HEIGHT + GAP;
@@ -137,7 +137,7 @@ pub fn render(
     time.render("group", &label, leaders_top..bottom, &tracks)
 }
 
-fn leaders(run: &Recording, time: &TimeChart, top: f64) -> Markup {
+fn leaders(run: &Recording, time: &TimeChart, top: f64) -> Html {
     let ends = run.leaders.iter().skip(1).map(|(since, _)| *since);
     html! {
         (time.label("leader", top + TimeChart::BAR_HEIGHT / 2.0))
@@ -157,7 +157,7 @@ fn workload(
     window: Window,
     time: &TimeChart,
     top: f64,
-) -> Markup {
+) -> Html {
     let column_ns = window.length_ns() / COLUMNS;
     let mut columns = [Counts::default(); COLUMNS as usize];
     for operation in operations {
@@ -172,7 +172,7 @@ fn workload(
 }
 
 /// Renders the transparent links that cover the chart, each of which zooms in on its region.
-fn parts(window: Window, time: &TimeChart, bottom: f64) -> Markup {
+fn parts(window: Window, time: &TimeChart, bottom: f64) -> Html {
     let length = window.length_ns() / PARTS;
     html! {
         @for from_ns in (0..PARTS).map(|number| window.from_ns + number * length) {

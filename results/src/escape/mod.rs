@@ -6,7 +6,7 @@ pub mod markdown;
 use std::borrow::Cow;
 use std::fmt::Write;
 
-use maud::Markup;
+use maud::Html;
 use quick_junit::XmlString;
 
 /// Escapes unprintable characters in the form `\u001b`, which preserves the meaning of JSON strings. Newlines and tabs
@@ -51,8 +51,8 @@ fn has_unprintable(text: &str) -> bool {
 }
 
 /// Serializes HTML. maud has already escaped the markup characters in its text.
-pub fn html(markup: &Markup) -> String {
-    visible(&markup.0).into_owned()
+pub fn html(markup: &Html) -> String {
+    visible(&markup.clone().into_string()).into_owned()
 }
 
 /// Converts text for quick-junit, which escapes the markup characters. On its own, it would keep U+FFFE, and drop tabs

@@ -3,11 +3,11 @@
 use std::collections::HashSet;
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Read};
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use elle_rs::history::file::MAGIC;
 use walkdir::WalkDir;
+use walkdir::os::unix::MetadataExt;
 
 use super::{RunDir, StoreError};
 

@@ -13,6 +13,7 @@ use nix::errno::Errno;
 use nix::fcntl::{FallocateFlags, PosixFadviseAdvice, fallocate, posix_fadvise};
 use nix::unistd::{Whence, lseek};
 use walkdir::WalkDir;
+use walkdir::os::unix::MetadataExt as _;
 
 use super::layout::{self, ListedFile};
 

@@ -4,7 +4,7 @@ use keyquake_campaigns::campaign::bug_report;
 use keyquake_campaigns::findings::evidence::{Evidence, LogExcerpts, violation_of};
 use keyquake_campaigns::findings::listed::{ListedFinding, without_duplicates};
 use keyquake_results::{counted, shell_quote};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::super::layout::{Medium, Page, command, minute};
 use super::super::overview::{FindingHistory, Overview};
@@ -70,7 +70,7 @@ fn finding(
     one: &FindingHistory,
     shortest: Option<&OpenRun>,
     medium: Medium,
-) -> Markup {
+) -> Html {
     let excerpts = match medium {
         Medium::Server => LogExcerpts::Included,
         Medium::Files => LogExcerpts::Omitted,
@@ -166,7 +166,7 @@ fn members<'a>(overview: &'a Overview, one: &'a FindingHistory) -> Vec<&'a Liste
     [vec![&one.listed], without_duplicates(others)].concat()
 }
 
-fn group(one: &FindingHistory, members: &[&ListedFinding]) -> Markup {
+fn group(one: &FindingHistory, members: &[&ListedFinding]) -> Html {
     html! {
         @if let Some(group) = &one.listed.group {
             h2 { "Group of " (group.id) }
@@ -176,7 +176,7 @@ fn group(one: &FindingHistory, members: &[&ListedFinding]) -> Markup {
     }
 }
 
-fn reproducers(listed: &ListedFinding) -> Markup {
+fn reproducers(listed: &ListedFinding) -> Html {
     let all = &listed.investigation.reproducers;
     html! {
         @if !all.is_empty() {
@@ -197,7 +197,7 @@ fn reproducers(listed: &ListedFinding) -> Markup {
 }
 
 /// Renders the kinds of occurrence, if there are several.
-fn kinds(overview: &Overview, one: &FindingHistory) -> Markup {
+fn kinds(overview: &Overview, one: &FindingHistory) -> Html {
     let all = &one.listed.finding.kinds;
     html! {
         @if all.len() > 1 {
@@ -220,7 +220,7 @@ fn kinds(overview: &Overview, one: &FindingHistory) -> Markup {
 }
 
 /// Renders the counterexample and the surrounding log lines from the trial with the smallest plan.
-fn evidence(one: &FindingHistory, open: &OpenRun, background: &[String], medium: Medium) -> Markup {
+fn evidence(one: &FindingHistory, open: &OpenRun, background: &[String], medium: Medium) -> Html {
     let occurrence = &one.listed.finding.occurrence;
     let finding = open
         .judgement
@@ -242,7 +242,7 @@ fn evidence(one: &FindingHistory, open: &OpenRun, background: &[String], medium:
 }
 
 /// Renders how often the finding occurred in each campaign and on each release.
-fn history(one: &FindingHistory) -> Markup {
+fn history(one: &FindingHistory) -> Html {
     let campaigns = one
         .campaigns
         .iter()
@@ -265,7 +265,7 @@ fn history(one: &FindingHistory) -> Markup {
     }
 }
 
-fn rates(what: &str, rows: impl Iterator<Item = (String, (usize, usize))>) -> Markup {
+fn rates(what: &str, rows: impl Iterator<Item = (String, (usize, usize))>) -> Html {
     html! {
         table {
             thead { tr { th scope="col" { (what) } th scope="col" { "Affected trials" } th scope="col" { "Rate" } } }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::super::layout::{Medium, segment};
 use super::super::log_lines;
@@ -11,7 +11,7 @@ use super::super::zoom_chart::Window;
 use super::run_url;
 
 /// Renders the log lines around the time of a finding. The static export has no logs.
-pub fn logs(open: &OpenRun, time_ns: Option<u64>, medium: Medium) -> Markup {
+pub fn logs(open: &OpenRun, time_ns: Option<u64>, medium: Medium) -> Html {
     let (run, end_ns) = (&open.run, open.recording.collected.end_ns);
     let time_ns = time_ns.unwrap_or(end_ns);
     let timeline = run_url(run.id(), 1);

@@ -2,7 +2,7 @@
 
 use keyquake_campaigns::campaign::html::CampaignPage;
 use keyquake_campaigns::findings::listed::without_duplicates;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::super::active::{self, ActiveRun};
 use super::super::layout::{Page, minute};
@@ -35,7 +35,7 @@ pub fn page(site: &Site, overview: &Overview) -> Page {
     Page::new(latest.title(), 0, html! { (notes(overview)) (body) })
 }
 
-fn active_runs(runs: &[ActiveRun]) -> Markup {
+fn active_runs(runs: &[ActiveRun]) -> Html {
     html! {
         h2 { "In progress" }
         @if runs.is_empty() { p { "No runs are in progress." } } @else {

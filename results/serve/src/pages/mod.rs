@@ -9,7 +9,7 @@ mod runs;
 
 use std::sync::Arc;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::layout::{Medium, Page, segment, up};
 use super::overview::Overview;
@@ -70,16 +70,16 @@ fn finding_url(id: &str, depth: usize) -> String {
     format!("{}findings/{}.html", up(depth), segment(id))
 }
 
-fn run_link(id: &str, depth: usize) -> Markup {
+fn run_link(id: &str, depth: usize) -> Html {
     html! { a href=(run_url(id, depth)) { (id) } }
 }
 
-fn finding_link(id: &str, depth: usize) -> Markup {
+fn finding_link(id: &str, depth: usize) -> Html {
     html! { a.id href=(finding_url(id, depth)) { (id) } }
 }
 
 /// Renders a notice if the file of accepted findings could not be read.
-fn notes(overview: &Overview) -> Markup {
+fn notes(overview: &Overview) -> Html {
     html! {
         @if let Some(problem) = &overview.problem { p.soft { "Cannot show which findings are accepted: " (problem) } }
     }

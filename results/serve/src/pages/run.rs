@@ -11,7 +11,7 @@ use keyquake_results::{
     shell_quote,
 };
 use keyquake_runner::with_causes;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::super::index::IndexedRun;
 use super::super::layout::{Medium, Page, command, minute, segment};
@@ -74,7 +74,7 @@ fn label(run: &IndexedRun) -> &'static str {
     run.verdict.map_or(missing, Verdict::as_str)
 }
 
-fn header(overview: &Overview, open: &OpenRun) -> Markup {
+fn header(overview: &Overview, open: &OpenRun) -> Html {
     let run = &open.run;
     let class = run.verdict.unwrap_or(Verdict::Inconclusive).as_str();
     let causes = open
@@ -125,7 +125,7 @@ fn timeline(
     invariants: &[&InvariantVerdict],
     query: &Query,
     medium: Medium,
-) -> Markup {
+) -> Html {
     let recording = &open.recording;
     let findings = invariants
         .iter()
@@ -164,7 +164,7 @@ pub(super) fn time_of(open: &OpenRun, finding: &Violation) -> Option<u64> {
     .or_else(on_disk)
 }
 
-fn counterexamples(open: &OpenRun, invariants: &[&InvariantVerdict]) -> Markup {
+fn counterexamples(open: &OpenRun, invariants: &[&InvariantVerdict]) -> Html {
     let broken = invariants.iter().filter(|one| !one.findings.is_empty());
     html! {
         @for one in broken {
@@ -181,7 +181,7 @@ fn counterexamples(open: &OpenRun, invariants: &[&InvariantVerdict]) -> Markup {
     }
 }
 
-fn counterexample(open: &OpenRun, finding: &Violation) -> Markup {
+fn counterexample(open: &OpenRun, finding: &Violation) -> Html {
     html! {
         article.finding {
             h3 {
@@ -201,7 +201,7 @@ fn counterexample(open: &OpenRun, finding: &Violation) -> Markup {
 }
 
 /// Renders the evidence for a finding: a log line, operations, or a location on disk.
-pub(super) fn evidence_of(open: &OpenRun, finding: &Violation) -> Markup {
+pub(super) fn evidence_of(open: &OpenRun, finding: &Violation) -> Html {
     let (info, collected) = (open.run.info.as_ref(), &open.recording.collected);
     let operations: Vec<_> = finding
         .ops
@@ -220,7 +220,7 @@ pub(super) fn evidence_of(open: &OpenRun, finding: &Violation) -> Markup {
     }
 }
 
-fn verdicts(invariants: &[&InvariantVerdict]) -> Markup {
+fn verdicts(invariants: &[&InvariantVerdict]) -> Html {
     html! {
         @if !invariants.is_empty() {
             h2 { "Verdicts" }
@@ -232,7 +232,7 @@ fn verdicts(invariants: &[&InvariantVerdict]) -> Markup {
     }
 }
 
-fn faults(open: &OpenRun) -> Markup {
+fn faults(open: &OpenRun) -> Html {
     let recording = &open.recording;
     html! {
         @if !recording.collected.events.faults.is_empty() {
@@ -272,7 +272,7 @@ fn clock(ns: u64) -> String {
 
 /// Renders the path of a file or subdirectory of the run. It is a link only on the server, because the static export
 /// does not include these files.
-fn file(path: &str, medium: Medium) -> Markup {
+fn file(path: &str, medium: Medium) -> Html {
     let is_dir = Path::new(path).extension().is_none();
     let segments: Vec<String> = path.split('/').map(segment).collect();
     let address = segments.join("/") + if is_dir { "/" } else { "" };
@@ -284,7 +284,7 @@ fn file(path: &str, medium: Medium) -> Markup {
     }
 }
 
-fn evidence(open: &OpenRun, medium: Medium) -> Markup {
+fn evidence(open: &OpenRun, medium: Medium) -> Html {
     let evidence = open.run.dir.read_evidence().ok().flatten();
     let EvidenceIndex {
         collections,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 
 use super::super::comparison::Fact;
 use super::super::facet::{Facet, FacetCounts};
@@ -79,7 +79,7 @@ pub fn all_in_one(runs: &[Arc<IndexedRun>], facts: &[(&str, Vec<Fact>)]) -> anyh
         }
         section id="comparison" tabindex="-1" {}
         (table(rows))
-        script type="application/json" id="facts" { (PreEscaped(facts)) }
+        script type="application/json" id="facts" { (Html::from_already_escaped(facts)) }
     };
     Ok(Page {
         script: Some(SCRIPT),
@@ -99,7 +99,7 @@ fn facets(runs: &[Arc<IndexedRun>]) -> FacetCounts {
     counts
 }
 
-fn fields(runs: &[Arc<IndexedRun>], filter: &RunFilter) -> Markup {
+fn fields(runs: &[Arc<IndexedRun>], filter: &RunFilter) -> Html {
     html! {
         @for (facet, values) in &facets(runs) {
             @let chosen = filter.facets.get(facet);
@@ -121,7 +121,7 @@ fn fields(runs: &[Arc<IndexedRun>], filter: &RunFilter) -> Markup {
     }
 }
 
-fn table(rows: impl Iterator<Item = Markup>) -> Markup {
+fn table(rows: impl Iterator<Item = Html>) -> Html {
     html! {
         table.rows {
             thead { tr {
@@ -136,7 +136,7 @@ fn table(rows: impl Iterator<Item = Markup>) -> Markup {
     }
 }
 
-fn row(run: &Arc<IndexedRun>, more: &Markup) -> Markup {
+fn row(run: &Arc<IndexedRun>, more: &Html) -> Html {
     let values = |facet: Facet| {
         let labels = run.values(facet).map(|value| facet.value_label(value));
         labels.collect::<Vec<_>>().join(", ")

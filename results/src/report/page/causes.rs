@@ -1,7 +1,7 @@
 //! The ordered list of findings that precedes the violations.
 
 use keyquake_judge::RootCause;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::View;
 use crate::report::describe::{
@@ -14,7 +14,7 @@ const EXPLANATION_LENGTH: usize = 500;
 const LOG_LINE_LENGTH: usize = 1000;
 
 /// Renders the causes, each with its consequences.
-pub fn list(view: &View) -> Markup {
+pub fn list(view: &View) -> Html {
     let causes = &view.judgement.causes;
     html! {
         @if !causes.is_empty() {
@@ -32,7 +32,7 @@ pub fn list(view: &View) -> Markup {
     }
 }
 
-fn entry(cause: &RootCause) -> Markup {
+fn entry(cause: &RootCause) -> Html {
     html! {
         @if let Some(name) = &cause.name {
             p.wrap { strong { span.id { (name.id) } ": " (name.title) } " " span.tag { "(" (name.severity) ")" } }
@@ -48,6 +48,6 @@ fn entry(cause: &RootCause) -> Markup {
 }
 
 /// Renders an excerpt from the store's own log.
-pub fn log_excerpt(excerpt: &str) -> Markup {
+pub fn log_excerpt(excerpt: &str) -> Html {
     html! { pre { "node log: " (shortened(excerpt, LOG_LINE_LENGTH)) } }
 }

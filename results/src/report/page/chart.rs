@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// The default width of a chart in SVG units. The browser scales it to fit.
 pub const WIDTH: f64 = 1000.0;
@@ -118,17 +118,17 @@ pub fn round(coordinate: f64) -> String {
 }
 
 /// Renders a tick below a horizontal axis, if its label could be placed.
-pub fn tick(x: f64, y: f64, label: Option<Markup>) -> Markup {
+pub fn tick(x: f64, y: f64, label: Option<Html>) -> Html {
     html! { @if let Some(label) = label { path.axis d=(format!("M{x:.1} {y}v5")) {} (label) } }
 }
 
 /// Renders a shape of up to 22 by 12 units for a legend.
-pub fn legend_icon(shape: &Markup) -> Markup {
+pub fn legend_icon(shape: &Html) -> Html {
     html! { svg viewBox="0 0 22 12" width="22" height="12" aria-hidden="true" { (shape) } }
 }
 
 /// Renders a sample of a fill style for a legend.
-pub fn swatch(class: &str) -> Markup {
+pub fn swatch(class: &str) -> Html {
     legend_icon(&html! { rect.(class) x="4" y="0" width="14" height="12" {} })
 }
 

@@ -2,7 +2,7 @@
 
 use elle_rs::history::{FaultEvent, FaultStep, OutcomeEvent};
 use keyquake_record::FaultInterval;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::View;
 use super::time_chart::FAULTS_SHOWN;
@@ -13,7 +13,7 @@ use crate::report::describe::{fault_status, fault_title, shortened, timestamp};
 const EVIDENCE_LENGTH: usize = 1200;
 
 /// Renders each fault with the observations that prove it took effect.
-pub fn section(view: &View) -> Markup {
+pub fn section(view: &View) -> Html {
     let faults = &view.collected.events.faults;
     html! {
         section aria-labelledby="faults" {
@@ -40,7 +40,7 @@ pub fn section(view: &View) -> Markup {
     }
 }
 
-fn row(view: &View, fault: &FaultInterval) -> Markup {
+fn row(view: &View, fault: &FaultInterval) -> Html {
     let outcomes = view.collected.events.outcomes.iter().map(|one| &one.event);
     let outcomes = Vec::from_iter(outcomes.filter(|event| event.fault == fault.position));
     let proven = fault.is_proven();
@@ -65,7 +65,7 @@ fn row(view: &View, fault: &FaultInterval) -> Markup {
 
 /// Renders the observed and expected outcomes of an operator step, without judging whether they match. That is the
 /// checker's job.
-fn outcome(event: &OutcomeEvent) -> Markup {
+fn outcome(event: &OutcomeEvent) -> Html {
     html! {
         span.soft { (timestamp(event.time_ns)) } " " strong { (event.subject) } ": " (event.observed)
         span.soft { " [" (crate::invariant_label(&event.invariant)) " expects: "
@@ -74,7 +74,7 @@ fn outcome(event: &OutcomeEvent) -> Markup {
     }
 }
 
-fn step(event: &FaultEvent) -> Markup {
+fn step(event: &FaultEvent) -> Html {
     let name = match event.step {
         FaultStep::Armed => "armed",
         FaultStep::Effective => "effective",

@@ -2,7 +2,7 @@
 
 use elle_rs::history::{Kind, words};
 use keyquake_judge::{InvariantVerdict, ObjectHistory, Verdict, Violation};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::verdict::name_tag;
 use super::{View, causes, lifelines};
@@ -21,7 +21,7 @@ const ACTION_LENGTH: usize = 400;
 const EXPLANATION_LENGTH: usize = 4000;
 
 /// Renders the findings, followed by the violations grouped by invariant.
-pub fn section(view: &View) -> Markup {
+pub fn section(view: &View) -> Html {
     let with_findings: Vec<_> = view
         .judgement
         .invariants
@@ -45,7 +45,7 @@ pub fn section(view: &View) -> Markup {
     }
 }
 
-fn of_invariant(view: &View, invariant: &InvariantVerdict) -> Markup {
+fn of_invariant(view: &View, invariant: &InvariantVerdict) -> Html {
     let rest = invariant
         .findings
         .get(FINDINGS_IN_FULL..)
@@ -70,7 +70,7 @@ fn of_invariant(view: &View, invariant: &InvariantVerdict) -> Markup {
     }
 }
 
-fn in_full(view: &View, invariant: &InvariantVerdict, finding: &Violation) -> Markup {
+fn in_full(view: &View, invariant: &InvariantVerdict, finding: &Violation) -> Html {
     let involved = view.collected.counterexample(finding);
     let lost = finding.ops.len().min(OPERATIONS_PER_FINDING) - involved.len();
     let objects = &view.collected.objects;
@@ -106,7 +106,7 @@ fn in_full(view: &View, invariant: &InvariantVerdict, finding: &Violation) -> Ma
 
 /// Renders the operations of a finding. If they come from an object history, `file` is its name, and operations are
 /// identified by line number, as in the explanation.
-fn table(view: &View, involved: &[&Involved], file: Option<&str>) -> Markup {
+fn table(view: &View, involved: &[&Involved], file: Option<&str>) -> Html {
     html! {
         div.scroll {
             table {
@@ -135,7 +135,7 @@ fn not_found(lost: u64, file: Option<&str>) -> String {
     )
 }
 
-fn row(view: &View, one: &Involved, number: u64) -> Markup {
+fn row(view: &View, one: &Involved, number: u64) -> Html {
     let completion = one.completion.as_ref();
     let error = completion.and_then(|done| done.error.as_ref());
     let completion = completion.map_or_else(

@@ -4,7 +4,7 @@
 use std::cell::RefCell;
 use std::ops::Range;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::chart::{round, text_width};
 
@@ -45,7 +45,7 @@ impl ChartLabels {
         texts: &[&str],
         x: Range<f64>,
         baseline: f64,
-    ) -> Option<Markup> {
+    ) -> Option<Html> {
         let mut texts = texts.iter().filter(|text| !text.is_empty());
         texts.find_map(|text| {
             let left = self.claim(label_width(text), x.clone(), baseline)?;
@@ -54,14 +54,14 @@ impl ChartLabels {
     }
 
     /// Renders a text that ends at `x`.
-    pub fn before(&self, class: &str, text: &str, x: f64, baseline: f64) -> Option<Markup> {
+    pub fn before(&self, class: &str, text: &str, x: f64, baseline: f64) -> Option<Html> {
         let width = label_width(text);
         self.claim(width, x - width..x + 0.1, baseline)?;
         Some(html! { text.(class) x=(round(x)) y=(round(baseline)) text-anchor="end" { (text) } })
     }
 
     /// Renders a text that is centered on `x`.
-    pub fn centered(&self, class: &str, text: &str, x: f64, baseline: f64) -> Option<Markup> {
+    pub fn centered(&self, class: &str, text: &str, x: f64, baseline: f64) -> Option<Html> {
         let half = label_width(text) / 2.0;
         self.claim(2.0 * half, x - half..x + half + 0.1, baseline)?;
         Some(

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use elle_rs::history::{Kind, words};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::chart::{self, WIDTH, round, text_width};
 use super::labels::ChartLabels;
@@ -38,7 +38,7 @@ struct Row {
 }
 
 /// Renders the operations of a finding, which must be in the order of their invocations.
-pub fn counterexample(run: Option<&RunInfo>, involved: &[&Involved]) -> Markup {
+pub fn counterexample(run: Option<&RunInfo>, involved: &[&Involved]) -> Html {
     if involved.is_empty() {
         return html! {};
     }
@@ -124,7 +124,7 @@ fn bar(run: Option<&RunInfo>, op: &Involved, axis: &Axis) -> (Bar, f64) {
     )
 }
 
-fn lane(row: &Row, top: f64) -> Markup {
+fn lane(row: &Row, top: f64) -> Html {
     let middle = top + 26.0;
     html! {
         path.lane d=(format!("M{LEFT} {middle}H{}", WIDTH - RIGHT)) {}
@@ -186,7 +186,7 @@ impl Axis {
 
     /// Renders as many time labels as fit. They have microsecond precision if two events are less than a millisecond
     /// apart.
-    fn labels(&self, y: f64) -> Markup {
+    fn labels(&self, y: f64) -> Html {
         let exact = self
             .marks
             .windows(2)

@@ -16,7 +16,7 @@ mod time_chart;
 mod verdict;
 
 use keyquake_judge::Judgement;
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 
 use super::collect::Collected;
 use super::sources::ReportSources;
@@ -62,7 +62,7 @@ pub fn render(view: &View) -> String {
 }
 
 /// Wraps a body in a standalone HTML document without scripts.
-pub fn document(title: &str, body: &Markup) -> String {
+pub fn document(title: &str, body: &Html) -> String {
     let page = html! {
         (DOCTYPE)
         html lang="en" {
@@ -71,7 +71,7 @@ pub fn document(title: &str, body: &Markup) -> String {
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'";
                 title { (title) }
-                style { (PreEscaped(STYLE)) }
+                style { (Html::from_already_escaped_const(STYLE)) }
             }
             body { (body) }
         }

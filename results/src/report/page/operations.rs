@@ -1,13 +1,13 @@
 //! The tables of operations by kind and of errors by message.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::View;
 use crate::report::collect::{ErrorGroup, KindStats, OpKind};
 use crate::report::counted;
 use crate::report::describe::{duration_us, grouped, rounded_seconds};
 
-pub fn section(view: &View) -> Markup {
+pub fn section(view: &View) -> Html {
     html! {
         section aria-labelledby="operations" {
             h2 id="operations" { "Operations by kind" }
@@ -24,7 +24,7 @@ pub fn section(view: &View) -> Markup {
     }
 }
 
-fn kinds(view: &View) -> Markup {
+fn kinds(view: &View) -> Html {
     html! {
         div.scroll {
             table {
@@ -45,7 +45,7 @@ fn kinds(view: &View) -> Markup {
     }
 }
 
-fn kind_row(kind: &OpKind, stats: &KindStats) -> Markup {
+fn kind_row(kind: &OpKind, stats: &KindStats) -> Html {
     let latency = |quantile: f64| match stats.latency_us.len() {
         0 => "–".to_owned(),
         _ => duration_us(stats.latency_us.value_at_quantile(quantile)),
@@ -63,7 +63,7 @@ fn kind_row(kind: &OpKind, stats: &KindStats) -> Markup {
     }
 }
 
-fn errors(view: &View) -> Markup {
+fn errors(view: &View) -> Html {
     let groups = view.collected.errors.groups();
     if groups.is_empty() {
         return html! { p { "No operation returned an error." } };
@@ -84,7 +84,7 @@ fn errors(view: &View) -> Markup {
     }
 }
 
-fn error_row(group: &ErrorGroup) -> Markup {
+fn error_row(group: &ErrorGroup) -> Html {
     html! {
         tr {
             td.num { (grouped(group.count)) }

@@ -1,6 +1,6 @@
 //! Throughput and latency of each workload, with the faults, on one time axis.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::View;
 use super::chart::{self, Scale, swatch};
@@ -12,7 +12,7 @@ const RATE_HEIGHT: f64 = 130.0;
 const LATENCY_HEIGHT: f64 = 140.0;
 const GAP: f64 = 34.0;
 
-pub fn section(view: &View) -> Markup {
+pub fn section(view: &View) -> Html {
     html! {
         section aria-labelledby="time" {
             h2 id="time" { "Over time" }
@@ -22,7 +22,7 @@ pub fn section(view: &View) -> Markup {
     }
 }
 
-fn figure(view: &View, workload: Workload, timeline: &TimeSeries) -> Markup {
+fn figure(view: &View, workload: Workload, timeline: &TimeSeries) -> Html {
     let totals = timeline.totals;
     html! {
         figure {
@@ -51,11 +51,11 @@ fn figure(view: &View, workload: Workload, timeline: &TimeSeries) -> Markup {
     }
 }
 
-fn stroke(class: &str) -> Markup {
+fn stroke(class: &str) -> Html {
     chart::legend_icon(&html! { path.(class) d="M1 6H21" {} })
 }
 
-fn diagram(view: &View, workload: Workload, timeline: &TimeSeries) -> Markup {
+fn diagram(view: &View, workload: Workload, timeline: &TimeSeries) -> Html {
     let time = TimeChart::compact(view.run, view.collected);
     let rate_top = time.top() + 12.0;
     let rate_bottom = rate_top + RATE_HEIGHT;
@@ -77,7 +77,7 @@ fn diagram(view: &View, workload: Workload, timeline: &TimeSeries) -> Markup {
 }
 
 /// Renders a dashed line at the start of the final reads.
-fn phases(view: &View, time: &TimeChart, top: f64, bottom: f64) -> Markup {
+fn phases(view: &View, time: &TimeChart, top: f64, bottom: f64) -> Html {
     html! {
         @if let Some(ns) = view.collected.events.final_ns {
             @let x = time.x(ns);
@@ -87,7 +87,7 @@ fn phases(view: &View, time: &TimeChart, top: f64, bottom: f64) -> Markup {
     }
 }
 
-fn latencies(timeline: &TimeSeries, time: &TimeChart, top: f64, bottom: f64) -> Markup {
+fn latencies(timeline: &TimeSeries, time: &TimeChart, top: f64, bottom: f64) -> Html {
     let width_ns = timeline.width_ns() as f64;
     let all = |quantile: f64| {
         timeline
@@ -127,7 +127,7 @@ fn power_of_ten(power: u32) -> String {
     format!("{number} {unit}")
 }
 
-fn numbers(timeline: &TimeSeries) -> Markup {
+fn numbers(timeline: &TimeSeries) -> Html {
     let width = timeline.width_ns() as f64 / 1e9;
     let latency = |bin: &Bin, quantile| {
         bin.latency_us(quantile)

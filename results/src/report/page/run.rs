@@ -1,12 +1,12 @@
 //! The section that describes the setup of the run and how to repeat it.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::View;
 use crate::report::describe::{duration_us, grouped};
 
 /// Renders the command, plan, host, binaries and timings.
-pub fn section(view: &View) -> Markup {
+pub fn section(view: &View) -> Html {
     let run = view.run;
     html! {
         section aria-labelledby="run" {

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use elle_rs::history::FaultStep;
 use keyquake_record::{FaultInterval, fault_number};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::chart::{self, Scale, WIDTH, round};
 use super::labels::{ChartLabels, label_width};
@@ -40,7 +40,7 @@ pub struct TimeChart {
 }
 
 struct FaultBar {
-    label: Option<Markup>,
+    label: Option<Html>,
     tooltip: String,
     row: usize,
     /// The x coordinates at which the fault was armed, took effect, and ended.
@@ -169,7 +169,7 @@ impl TimeChart {
     /// Renders the faults, the `tracks` that fill the vertical range `y`, and the time axis.
     ///
     /// The ARIA `role` must be `group` if the tracks contain links, because `img` hides them from screen readers.
-    pub fn render(&self, role: &str, label: &str, y: Range<f64>, tracks: &Markup) -> Markup {
+    pub fn render(&self, role: &str, label: &str, y: Range<f64>, tracks: &Html) -> Html {
         let duration = self.duration_s();
         let step = chart::time_ticks(duration * (WIDTH / self.width).max(1.0))
             .get(1)
@@ -196,12 +196,12 @@ impl TimeChart {
     }
 
     /// Renders a horizontal line across the tracks.
-    pub(super) fn rule(&self, class: &str, y: f64) -> Markup {
+    pub(super) fn rule(&self, class: &str, y: f64) -> Html {
         html! { path.(class) d=(format!("M{LEFT} {y:.1}H{}", self.width - RIGHT_MARGIN)) {} }
     }
 
     /// Renders a label to the left of the tracks, centered on `y`.
-    pub fn label(&self, text: &str, y: f64) -> Markup {
+    pub fn label(&self, text: &str, y: f64) -> Html {
         self.labels
             .before("tick", text, LEFT - 7.0, y + 4.0)
             .unwrap_or_default()
@@ -213,7 +213,7 @@ impl TimeChart {
         caption: &str,
         top: f64,
         marks: impl Iterator<Item = (f64, String)>,
-    ) -> Markup {
+    ) -> Html {
         html! {
             (self.labels.within("tick", &[caption], LEFT..self.width, top - 5.0).unwrap_or_default())
             @for (y, text) in marks { (self.rule("grid", y)) (self.label(&text, y)) }
@@ -221,14 +221,7 @@ impl TimeChart {
     }
 
     /// Renders an interval as a bar with its name inside, if it fits.
-    pub fn bar(
-        &self,
-        class: &str,
-        name: &str,
-        tooltip: &str,
-        time: Range<u64>,
-        top: f64,
-    ) -> Markup {
+    pub fn bar(&self, class: &str, name: &str, tooltip: &str, time: Range<u64>, top: f64) -> Html {
         let from = self.x(time.start);
         let width = (self.x(time.end) - from).max(1.5);
         let label = self
@@ -252,7 +245,7 @@ impl TimeChart {
         width_ns: u64,
         y: Range<f64>,
         caption: impl FnOnce(f64) -> String,
-    ) -> Markup {
+    ) -> Html {
         let width = seconds(width_ns);
         // The last bin is cut short by the end of the run. Treat it as at least half a bin wide, so that a single
         // operation does not appear as a high rate.
@@ -286,7 +279,7 @@ impl TimeChart {
 }
 
 impl FaultBar {
-    fn render(&self) -> Markup {
+    fn render(&self) -> Html {
         let y = self.row as f64 * ROW_HEIGHT + 15.0;
         html! {
             g {

@@ -2,7 +2,7 @@
 
 use keyquake_judge::{InvariantVerdict, Judgement, Verdict};
 use keyquake_rollout::UNNAMED_RELEASE;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{View, nodes};
 use crate::backoff::describe_backoff;
@@ -12,7 +12,7 @@ use crate::run_info::RunInfo;
 use crate::{invariant_label, invariant_name, meaning};
 
 /// Renders the run ID, the build, the verdict, the timeline, the key figures and the navigation links.
-pub fn header(view: &View) -> Markup {
+pub fn header(view: &View) -> Html {
     let run = view.run;
     let verdict = view.judgement.verdict;
     html! {
@@ -50,7 +50,7 @@ pub fn header(view: &View) -> Markup {
 }
 
 /// Renders what limits the verdict. This text can be long, so it follows the timeline.
-fn caveats(view: &View) -> Markup {
+fn caveats(view: &View) -> Html {
     let (run, undecided) = (view.run, with(view.judgement, Verdict::Inconclusive));
     html! {
         @if !undecided.is_empty() || run.ended_early.is_some() || run.network.cost.is_some() {
@@ -66,7 +66,7 @@ fn caveats(view: &View) -> Markup {
 }
 
 /// Renders the name, the abbreviated digest and the releases of each binary and image.
-fn builds(run: &RunInfo) -> Markup {
+fn builds(run: &RunInfo) -> Html {
     const DIGEST_LENGTH: usize = "sha256:".len() + 12;
     let mut builds: Vec<(&str, &str, Vec<&str>)> = Vec::new();
     for binary in &run.binaries {
@@ -97,7 +97,7 @@ fn builds(run: &RunInfo) -> Markup {
     }
 }
 
-fn figures(view: &View) -> Markup {
+fn figures(view: &View) -> Html {
     let all = view.collected;
     html! {
         dl.figures {
@@ -170,22 +170,22 @@ fn capital(word: &str) -> String {
 }
 
 /// Renders the symbol of a verdict, so that the verdict is readable without color.
-fn symbol(verdict: Verdict) -> Markup {
+fn symbol(verdict: Verdict) -> Html {
     html! { span aria-hidden="true" { (status::symbol(verdict)) } }
 }
 
 /// Renders a verdict with its symbol and color.
-pub fn verdict_badge(verdict: Verdict) -> Markup {
+pub fn verdict_badge(verdict: Verdict) -> Html {
     html! { span.verdict.(verdict.as_str()) { (symbol(verdict)) " " (verdict.as_str()) } }
 }
 
 /// Renders the short name that follows an invariant's ID, or nothing for an unknown ID.
-pub(super) fn name_tag(id: &str) -> Markup {
+pub(super) fn name_tag(id: &str) -> Html {
     html! { @if let Some(name) = invariant_name(id) { span.tag { "(" (name) ")" } } }
 }
 
 /// Renders the table cells with an invariant's ID and name, its verdict, and the reason.
-pub fn invariant_cells(invariant: &InvariantVerdict) -> Markup {
+pub fn invariant_cells(invariant: &InvariantVerdict) -> Html {
     html! {
         th scope="row" { span.id { (invariant.id) } " " (name_tag(&invariant.id)) }
         td {
@@ -203,7 +203,7 @@ pub fn invariant_cells(invariant: &InvariantVerdict) -> Markup {
 }
 
 /// Renders the table of invariants, with the verdict, reason and description of each.
-pub fn invariants(view: &View) -> Markup {
+pub fn invariants(view: &View) -> Html {
     html! {
         section aria-labelledby="invariants" {
             h2 id="invariants" { "Invariants" }

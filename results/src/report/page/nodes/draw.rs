@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::lanes::{KEY_CLASSES, NodeLane, RunLanes};
 use super::shapes::{LaneBar, LaneMark, LaneSymbol};
@@ -31,14 +31,14 @@ struct LaneCanvas {
     is_compact: bool,
     /// The top of the next row.
     y: f64,
-    bars: Vec<Markup>,
+    bars: Vec<Html>,
     /// The class, the x coordinate and the top of each vertical line.
     lines: Vec<(&'static str, f64, f64)>,
     /// The symbols and the labels, which cover the bars and lines.
-    foreground: Vec<Markup>,
+    foreground: Vec<Html>,
 }
 
-pub fn chart(view: &View, lanes: &RunLanes, width: f64) -> Markup {
+pub fn chart(view: &View, lanes: &RunLanes, width: f64) -> Html {
     let mut canvas = LaneCanvas::drawn(view, lanes, width, false);
     if canvas.y > HEIGHT_MAX {
         canvas = LaneCanvas::drawn(view, lanes, width, true);
@@ -57,7 +57,7 @@ pub fn chart(view: &View, lanes: &RunLanes, width: f64) -> Markup {
 }
 
 /// Explains the bars and symbols that occur in the chart.
-pub fn legend(lanes: &RunLanes) -> Markup {
+pub fn legend(lanes: &RunLanes) -> Html {
     let bars = lanes.nodes.iter().flat_map(|lane| {
         let keys = lane.keys.iter().flat_map(|(_, bars)| bars);
         keys.chain(&lane.faults).chain(&lane.processes)

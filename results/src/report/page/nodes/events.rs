@@ -1,7 +1,7 @@
 //! The table of process starts, sidecar changes and disk copies below the timeline.
 
 use keyquake_audit::{EvidenceIndex, NodeCopy, NodeProcess, SidecarCopy};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::report::describe::{shortened, timestamp};
 use crate::report::page::View;
@@ -20,7 +20,7 @@ struct NodeEvent {
 }
 
 /// Renders the collapsed table, or nothing if the run did not record its processes.
-pub fn details(view: &View) -> Markup {
+pub fn details(view: &View) -> Html {
     let evidence = &view.sources.evidence;
     html! {
         @if !evidence.loads.is_empty() {
@@ -137,7 +137,7 @@ fn node_events(view: &View, evidence: &EvidenceIndex) -> Vec<NodeEvent> {
     all
 }
 
-fn table(events: &[NodeEvent]) -> Markup {
+fn table(events: &[NodeEvent]) -> Html {
     html! {
         table {
             thead { tr {

@@ -9,7 +9,7 @@ mod processes;
 mod shapes;
 mod violations;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use self::lanes::RunLanes;
 use super::View;
@@ -19,7 +19,7 @@ use super::View;
 const WIDE: f64 = 1100.0;
 const NARROW: f64 = 470.0;
 
-pub fn section(view: &View) -> Markup {
+pub fn section(view: &View) -> Html {
     let lanes = RunLanes::of(view);
     html! {
         figure id="timeline" aria-label="Timeline" {

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// A period, drawn as a bar.
 pub struct LaneBar {
@@ -51,7 +51,7 @@ impl LaneSymbol {
     }
 
     /// Renders the symbol around a point.
-    pub fn render(self, x: f64, y: f64) -> Markup {
+    pub fn render(self, x: f64, y: f64) -> Html {
         const DIAMOND: &str = "m0 -6l6 6l-6 6l-6 -6z";
         let (class, outline) = match self {
             Self::Violation => ("violation", "m-6 -5h12l-6 11z"),
