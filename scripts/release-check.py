@@ -39,7 +39,9 @@ INCONCLUSIVE_MAX = 0.05
 GATE_CACHE = "runs/.gate-cache"
 ROTATION_KILLS = {"leader-kill-in-rotation", "follower-kill-in-rotation"}
 EARLY_OR_STALE_PROGRESS = {"F-r8bs", "F-x8gy"}
-DELETED_MEMBERS = "F-qnek"
+# The week needs an ID that names its cause. Other bugs of a store keep a general one from being
+# marked as fixed.
+COMPACTED = "F-ts1v"
 WEEK_MINUTES = 60
 WEEK_CAMPAIGN = """\
 format = 1
@@ -50,8 +52,9 @@ on-new = 'echo "$KEYQUAKE_FINDING" >> notified'
 
 [combine]
 runtime = ["docker"]
-faults = ["none", "kill"]
-workload = ["deletion", "register"]
+encryption = ["storage"]
+faults = ["kill"]
+workload = ["register"]
 """
 
 
@@ -215,7 +218,7 @@ def elastickv_campaign(work: Workspace) -> str:
 def week(work: Workspace) -> str:
     """Follows one bug of elastickv from its discovery to its fix and its return."""
     started = time.monotonic()
-    broken, fixed = (f"6d={work.binaries}/elastickv-{name}" for name in ("broken", "fixed"))
+    broken, fixed = (work.binaries / f"elastickv-{name}" for name in ("broken", "fixed"))
     steps: dict[str, float] = {}
 
     def step(
@@ -228,24 +231,26 @@ def week(work: Workspace) -> str:
         return output
 
     def investigation() -> Any:
-        found = [one for one in work.report("findings") if one["id"] == DELETED_MEMBERS]
+        found = [one for one in work.report("findings") if one["id"] == COMPACTED]
         return (found and found[0].get("investigation")) or {}
 
-    def night(name: str, binary: str, is_morning: Callable[[], object]) -> str:
+    def night(name: str, binary: Path, is_morning: Callable[[], object]) -> str:
         return step(name, "campaign", "night.toml", "--binary", binary, "--time", "8h",
                     codes=(1, 3), until=is_morning)
 
-    def notifications() -> int:
+    def require_notifications(expected: int) -> None:
         path = work.directory / "notified"
-        return path.read_text().split().count(DELETED_MEMBERS) if path.exists() else 0
+        count = path.read_text().split().count(COMPACTED) if path.exists() else 0
+        require(count == expected, f"`on-new` ran {count} times instead of {expected}")
 
     (work.directory / "night.toml").write_text(WEEK_CAMPAIGN)
-    night("reproducer", broken, lambda: investigation().get("reproducers") and notifications())
-    work.run("findings", "accept", DELETED_MEMBERS, "--reason", "issue 1")
-    step("proof", "replay", DELETED_MEMBERS, "--binary", fixed, "--previous-binary", broken,
+    night("reproducer", broken, lambda: investigation().get("reproducers"))
+    require_notifications(1)
+    work.run("findings", "accept", COMPACTED, "--reason", "issue 1")
+    step("proof", "replay", COMPACTED, "--binary", fixed, "--previous-binary", broken,
          codes=(0,))
     night("marked as fixed", fixed, lambda: investigation().get("fix"))
-    require(investigation().get("fix"), f"{DELETED_MEMBERS} is not marked as fixed")
+    require(investigation().get("fix"), f"{COMPACTED} is not marked as fixed")
 
     # The finding is accepted, and both builds have it, so only its fix makes it a regression.
     (work.directory / "gate.toml").write_text(
@@ -253,12 +258,12 @@ def week(work: Workspace) -> str:
     gate = step("gate", "gate", "gate.toml", *DOCKER, "--binary", broken,
                 "--previous-binary", broken, "--json", codes=(1,))
     problems = [(one["kind"], one["name"]) for one in json.loads(gate)["problems"]]
-    require(("regression", DELETED_MEMBERS) in problems, f"the gate names {problems}")
+    require(("regression", COMPACTED) in problems, f"the gate names {problems}")
 
-    night("regression", broken, lambda: notifications() > 1)
+    night("regression", broken, lambda: (investigation().get("fix") or {}).get("returned"))
+    require_notifications(2)
     first = work.report("findings")[0]["id"]
-    require(first == DELETED_MEMBERS, f"`findings` starts with {first} instead of the regression")
-    require(investigation()["fix"].get("returned"), f"{DELETED_MEMBERS} is not a regression")
+    require(first == COMPACTED, f"`findings` starts with {first} instead of the regression")
     return "; ".join(f"{name}: {minutes:.1f} min" for name, minutes in steps.items())
 
 
