@@ -243,18 +243,26 @@ def week(work: Workspace) -> str:
         count = path.read_text().split().count(COMPACTED) if path.exists() else 0
         require(count == expected, f"`on-new` ran {count} times instead of {expected}")
 
+    def triage_and_find_fix() -> object:
+        work.run("findings", "accept", "--all", "--reason", "filed")
+        return investigation().get("fix")
+
     (work.directory / "night.toml").write_text(WEEK_CAMPAIGN)
     night("reproducer", broken, lambda: investigation().get("reproducers"))
     require_notifications(1)
     work.run("findings", "accept", COMPACTED, "--reason", "issue 1")
-    step("proof", "replay", COMPACTED, "--binary", fixed, "--previous-binary", broken,
-         codes=(0,))
-    night("marked as fixed", fixed, lambda: investigation().get("fix"))
+    proof = json.loads(step("proof", "replay", COMPACTED, "--binary", fixed,
+                            "--previous-binary", broken, "--json", codes=(0, 3)))
+    # The bug masks older ones, which the previous build then cannot show.
+    work.to_trace = {line["id"] for line in proof["undecided"]}
+    require(COMPACTED in {line["id"] for line in proof["gone"]} and not proof["lacks"],
+            f"the fix is not proven: {proof['reason']}")
+    night("marked as fixed", fixed, triage_and_find_fix)
     require(investigation().get("fix"), f"{COMPACTED} is not marked as fixed")
 
     # The finding is accepted, and both builds have it, so only its fix makes it a regression.
     (work.directory / "gate.toml").write_text(
-        'format = 1\nsystem = "elastickv"\nknown = "known-findings.toml"\n')
+        'format = 1\nsystem = "elastickv"\nknown = "known-findings.toml"\n[gate]\nsuite = ["kill"]\n')
     gate = step("gate", "gate", "gate.toml", *DOCKER, "--binary", broken,
                 "--previous-binary", broken, "--json", codes=(1,))
     problems = [(one["kind"], one["name"]) for one in json.loads(gate)["problems"]]
