@@ -13,7 +13,8 @@ tier=$1
 shift
 
 tools=$PWD/target/tools
-PATH=$tools/moto/bin:$PATH:$tools/nextest/bin:$tools/vault/bin
+# On Debian, only root has mkfs on the PATH.
+PATH=$tools/moto/bin:$PATH:/usr/sbin:$tools/nextest/bin:$tools/vault/bin
 # The nextest filterset of the tests to run, and the reason for each group of tests that it excludes.
 selected='all()'
 skipped=()
