@@ -5,6 +5,7 @@ use keyquake_campaigns::crash_points::operation::CrashedOperation;
 use keyquake_campaigns::crash_points::page;
 use keyquake_campaigns::crash_points::recorded::list;
 use keyquake_campaigns::crash_points::sweep::sweep;
+use keyquake_runner::RunErrorKind;
 use keyquake_terminal::screen::print_markdown;
 use keyquake_trials::setup::{TrialSetup, host_support, network_mode};
 use keyquake_trials::width::Width;
@@ -34,11 +35,15 @@ pub fn crash_points(args: &CrashPointsArgs) -> Result<Done, Failure> {
         .map_err(input)?;
     let runtimes = [cluster.runtime];
     let host = host_support(&runtimes)?;
-    // The user did not write this plan, and cannot remove its triggers.
-    if let Some(missing) = host.missing(&listing).first() {
-        return Err(anyhow!("this host cannot run crash-points: {}", missing.why).into());
+    if let Err(error) = host.check(&listing, &binaries) {
+        return Err(match host.missing(&listing).first() {
+            // The user did not write this plan, and cannot remove its triggers.
+            Some(missing) if error.kind == RunErrorKind::HostCapabilities => {
+                anyhow!("this host cannot run crash-points: {}", missing.why).into()
+            }
+            _ => run_failure(error),
+        });
     }
-    host.check(&listing, &binaries).map_err(run_failure)?;
     let dir_spec = (".crash-points", "crash-points");
     let results = &args.results.root;
     let mut setup = TrialSetup::open(results, dir_spec, network_mode(&runtimes), binaries)?;
