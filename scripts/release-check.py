@@ -262,7 +262,8 @@ def week(work: Workspace) -> str:
 
     # The finding is accepted, and both builds have it, so only its fix makes it a regression.
     (work.directory / "gate.toml").write_text(
-        'format = 1\nsystem = "elastickv"\nknown = "known-findings.toml"\n[gate]\nsuite = ["kill"]\n')
+        'format = 1\nsystem = "elastickv"\nknown = "known-findings.toml"\n'
+        '[gate]\nsuite = ["kill"]\n')
     gate = step("gate", "gate", "gate.toml", *DOCKER, "--binary", broken,
                 "--previous-binary", broken, "--json", codes=(1,))
     problems = [(one["kind"], one["name"]) for one in json.loads(gate)["problems"]]
@@ -272,6 +273,7 @@ def week(work: Workspace) -> str:
     require_notifications(2)
     first = work.report("findings")[0]["id"]
     require(first == COMPACTED, f"`findings` starts with {first} instead of the regression")
+    require(investigation()["fix"].get("returned"), f"{COMPACTED} is not a regression")
     return "; ".join(f"{name}: {minutes:.1f} min" for name, minutes in steps.items())
 
 
