@@ -79,7 +79,7 @@ impl Page {
                 }
             }
         };
-        keyquake_results::escape::html(&page)
+        keyquake_results::escape::html(page)
     }
 }
 

@@ -51,8 +51,8 @@ fn has_unprintable(text: &str) -> bool {
 }
 
 /// Serializes HTML. maud has already escaped the markup characters in its text.
-pub fn html(markup: &Html) -> String {
-    visible(&markup.clone().into_string()).into_owned()
+pub fn html(markup: Html) -> String {
+    visible(&markup.into_string()).into_owned()
 }
 
 /// Converts text for quick-junit, which escapes the markup characters. On its own, it would keep U+FFFE, and drop tabs

@@ -34,7 +34,7 @@ impl RunDir {
         // An interrupted run has no report.
         if let Ok(page) = fs::read_to_string(self.report_html()) {
             // The report contains the command HTML-escaped, so escape the old and new commands before replacing.
-            let [old, new] = [&old, &run.command].map(|text| escape::html(&html! { (text) }));
+            let [old, new] = [&old, &run.command].map(|text| escape::html(html! { (text) }));
             write_atomically(&self.report_html(), page.replace(&old, &new).as_bytes())?;
         }
         Ok(())

@@ -76,5 +76,5 @@ pub fn document(title: &str, body: &Html) -> String {
             body { (body) }
         }
     };
-    paint::painted(&escape::html(&page))
+    paint::painted(&escape::html(page))
 }
