@@ -156,17 +156,22 @@ mod slow {
         );
         let old = run_gate(&Scene::new(), [bug, bug], file);
         assert_eq!(old.code, 0, "{}{}", old.stdout, old.stderr);
-        let blind_spot = &old.json()["blind_spots"][0];
-        assert_eq!(blind_spot["what"], "A late duplicate of a rotation request");
+        let old = old.json();
+        assert_eq!(
+            old["blind_spots"][0]["what"],
+            "A late duplicate of a rotation request"
+        );
 
         let new = run_gate(&Scene::new(), [bug, ""], file);
         assert_eq!(new.code, 1, "{}{}", new.stdout, new.stderr);
         let report = new.json();
+        // The bug has two findings, and the gate stops as soon as one of them is a regression.
+        let regression = findings(&report, "regression")[0];
         assert!(
-            findings(&report, "regression")
+            findings(&old, "pre-existing")
                 .iter()
-                .any(|one| one["id"] == blind_spot["finding"]),
-            "{blind_spot} {report:#}"
+                .any(|one| one["id"] == regression["id"]),
+            "{old:#} {report:#}"
         );
     }
 }
