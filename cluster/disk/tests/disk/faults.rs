@@ -179,9 +179,9 @@ fn removing_files_frees_space() {
         fs::write(bench.at.join(name), vec![1; 5 << 20]).unwrap();
         fs::remove_file(bench.at.join(name)).unwrap();
     }
-    // While the disk is not full, the space of removed files is freed only after ext4's commit interval.
+    // While the disk is not full, the space of removed files is freed only after the longest commit interval.
     if std::env::var_os("KEYQUAKE_SLOW").is_some() {
-        std::thread::sleep(std::time::Duration::from_secs(7));
+        std::thread::sleep(std::time::Duration::from_secs(32));
         let space = nix::sys::statvfs::statvfs(&bench.at).unwrap();
         assert!(space.blocks_free() * space.fragment_size() > 7 << 20);
     }
