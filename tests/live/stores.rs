@@ -399,7 +399,11 @@ faults = [{ at = "1s", for = "12s", fault = "pause", target = "follower" }]
         require_binary("redis-server");
         let scene = Scene::new();
         scene.file("plan.toml", UNHEALTHY);
-        let output = scene.run(&["run", "--plan", "plan.toml", "--json"]);
+        let run = || scene.run(&["run", "--plan", "plan.toml", "--json"]);
+        let refusal = run().stderr;
+        let (_, digest) = refusal.split_once("`keyquake store trust ").unwrap();
+        assert_eq!(scene.run(&["store", "trust", &digest[..64]]).code, 0);
+        let output = run();
         assert_ne!(output.code, 0, "{}{}", output.stdout, output.stderr);
         assert_ne!(
             verdict_of(&output.json(), "AVAIL"),
