@@ -1,7 +1,7 @@
 //! Runs on encrypted clusters. The keys are created either before the workloads start or by the plan's operator
 //! steps.
 
-use keyquake_test_support::{Scene, anomalies_of, binary, leftovers, retry, verdict_of};
+use keyquake_test_support::{ATTEMPTS, Scene, anomalies_of, binary, leftovers, retry, verdict_of};
 use serde_json::Value;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -272,16 +272,12 @@ mod slow {
 
     #[test]
     fn a_trigger_finds_a_bug_with_a_50_ms_window() {
-        // On a busy host, the window in which a kill exposes the bug starts later and varies more, so try several
-        // delays.
-        let mut delays = ["20ms", "40ms", "30ms", "60ms", "20ms", "40ms"].into_iter();
-        retry(delays.len(), || {
-            let delay = delays.next().expect("a delay for each attempt");
+        retry(ATTEMPTS, || {
             let scene = Scene::new();
-            let file = scene.file("plan.toml", IN_THE_WINDOW.replace("20ms", delay));
+            let file = scene.file("plan.toml", IN_THE_WINDOW);
             let output = scene.run(&["run", "--json", "--plan", &file]);
             if verdict_of(&output.json(), "ROL-RESTART") != "violated" {
-                return Err(format!("a kill after {delay} missed the bug"));
+                return Err("the kill missed the bug".to_owned());
             }
             assert_eq!(output.code, 1);
             Ok(())
