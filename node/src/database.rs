@@ -5,7 +5,7 @@
 use std::fs;
 use std::io::{self, Write as _};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use fjall::{Database, Keyspace, KeyspaceCreateOptions};
 
@@ -63,25 +63,58 @@ pub fn open(path: &Path) -> Result<(Database, Keyspace), fjall::Error> {
     Ok((database, keyspace))
 }
 
+/// Opens a database whose batches are all synced, and discards the last one if a power loss has torn it.
+///
+/// fjall discards a batch that has no end, but rejects the database if only a page in the middle of a batch is missing.
+///
+/// # Errors
+/// See [`open`]. Also fails if an earlier batch is corrupt.
+pub fn open_synced(path: &Path) -> Result<(Database, Keyspace), fjall::Error> {
+    let error = match open(path) {
+        Err(error @ fjall::Error::JournalRecovery(_)) => error,
+        opened => return opened,
+    };
+    let number = |journal: &PathBuf| journal.file_stem()?.to_str()?.parse::<u64>().ok();
+    let Some(newest) = journals(path)?.into_iter().max_by_key(number) else {
+        return Err(error);
+    };
+    // The journal is preallocated with zeros, and a batch ends in a nonzero marker.
+    let bytes = fs::read(&newest)?;
+    let Some(end) = bytes.iter().rposition(|byte| *byte != 0) else {
+        return Err(error);
+    };
+    let file = fs::File::options().write(true).open(newest)?;
+    file.write_all_at(&[0], end as u64)?;
+    let opened = open(path);
+    if matches!(opened, Err(fjall::Error::JournalRecovery(_))) {
+        file.write_all_at(&bytes[end..=end], end as u64)?;
+    }
+    opened
+}
+
+fn journals(path: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut journals = Vec::new();
+    for entry in fs::read_dir(path)? {
+        let path = entry?.path();
+        if path.extension().is_some_and(|extension| extension == "jnl") {
+            journals.push(path);
+        }
+    }
+    Ok(journals)
+}
+
 /// Returns the number of journal bytes that the next open must replay, or 0 if there is no database.
 ///
 /// # Errors
 /// Fails on a disk error.
 pub fn journal_bytes(path: &Path) -> io::Result<u64> {
-    let entries = match fs::read_dir(path) {
-        Ok(entries) => entries,
+    let journals = match journals(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),
-        Err(error) => return Err(error),
+        journals => journals?,
     };
-    let mut bytes = 0;
-    for entry in entries {
-        let entry = entry?;
-        if entry.path().extension().is_some_and(|e| e == "jnl") {
-            // Journals are sparse files, so count the allocated blocks instead of the length.
-            bytes += entry.metadata()?.blocks() * BLOCK_BYTES;
-        }
-    }
-    Ok(bytes)
+    // Journals are sparse files, so count the allocated blocks instead of the length.
+    let allocated = |journal: &PathBuf| Ok(journal.metadata()?.blocks() * BLOCK_BYTES);
+    journals.iter().map(allocated).sum()
 }
 
 /// Rewrites the journals of a freshly opened database byte for byte and syncs them.
@@ -93,12 +126,8 @@ pub fn journal_bytes(path: &Path) -> io::Result<u64> {
 /// Fails on a disk error.
 pub fn rewrite_journals(path: &Path) -> io::Result<()> {
     let mut chunk = vec![0; 1 << 16];
-    for entry in fs::read_dir(path)? {
-        let path = entry?.path();
-        if path.extension().is_none_or(|extension| extension != "jnl") {
-            continue;
-        }
-        let file = fs::File::options().read(true).write(true).open(&path)?;
+    for journal in journals(path)? {
+        let file = fs::File::options().read(true).write(true).open(journal)?;
         let mut offset = 0;
         loop {
             let length = file.read_at(&mut chunk, offset)?;
@@ -151,6 +180,39 @@ pub fn sync_dir(path: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Writes the rows `a` and `b` in a batch each, and zeroes a sector in the value of one.
+    fn tear(path: &Path, torn: u8) {
+        let (database, rows) = open(path).expect("a database");
+        for key in *b"ab" {
+            rows.insert([key], [key; 2048]).expect("a row");
+        }
+        drop((database, rows));
+        let journal = &journals(path).expect("the journals")[0];
+        let bytes = fs::read(journal).expect("the journal");
+        let value = bytes.windows(16).position(|bytes| bytes == [torn; 16]);
+        let file = fs::File::options().write(true).open(journal);
+        file.expect("the journal")
+            .write_all_at(&[0; 512], value.expect("the value") as u64 + 512)
+            .expect("written");
+    }
+
+    #[test]
+    fn discards_only_the_last_batch_if_it_is_torn() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let (last, earlier) = (dir.path().join("last"), dir.path().join("earlier"));
+        tear(&last, b'b');
+        assert!(open(&last).is_err(), "fjall should reject the batch");
+        let (_database, rows) = open_synced(&last).expect("the database");
+        let has = |key| rows.contains_key(key).expect("read row");
+        assert_eq!((has("a"), has("b")), (true, false));
+
+        tear(&earlier, b'a');
+        let journal = || fs::read(&journals(&earlier).expect("the journals")[0]).expect("bytes");
+        let before = journal();
+        assert!(open_synced(&earlier).is_err());
+        assert!(journal() == before, "the journal was modified");
+    }
 
     #[test]
     fn restarts_interrupted_creation() {

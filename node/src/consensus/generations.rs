@@ -64,7 +64,7 @@ impl Generation {
     }
 
     fn open_number(wal: &Path, number: u64) -> Result<Self, LogError> {
-        let (database, rows) = database::open(&wal.join(dir_name(number)))?;
+        let (database, rows) = database::open_synced(&wal.join(dir_name(number)))?;
         Ok(Self {
             database,
             rows,
