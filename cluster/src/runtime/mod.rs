@@ -31,6 +31,8 @@ pub use tail::LogTail;
 pub const EFFECT_SECONDS: u64 = 10;
 /// How long to wait for all threads of a node to stop before the attempt to pause it is repeated.
 const STOPS_WITHIN: Duration = Duration::from_millis(200);
+/// The kernel shows a thread as stopped just before its last context switch, which must not count as running.
+const SWITCHES_OUT_WITHIN: Duration = Duration::from_millis(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Starts, stops and disrupts nodes, which are identified by their ID.
@@ -88,7 +90,11 @@ pub trait Runtime: Send + Sync {
             );
             match stopped.await {
                 Err(RuntimeError::NoEffect { .. }) if soon < deadline => {}
-                stopped => return stopped,
+                Err(error) => return Err(error),
+                Ok(_) => {
+                    tokio::time::sleep(SWITCHES_OUT_WITHIN).await;
+                    return self.census(node);
+                }
             }
             // A thread that is blocked in `vfork` cannot stop. If its child was stopped before `exec`, both have to
             // be resumed before the next attempt.
