@@ -7,6 +7,7 @@ use futures_util::future::join_all;
 use keyquake_audit::{CatchUp, EvidenceIndex, LeaderChange, ReplicaProgress};
 use tokio::time::Instant;
 
+use super::exit_reason;
 use super::running_cluster::RunningCluster;
 use super::service::services;
 
@@ -187,7 +188,15 @@ async fn exemption(running: &RunningCluster, node: u16) -> Option<String> {
     let spec = running.cluster.spec(node).await.ok()?;
     let setup = running.operator.as_ref()?.setup(&spec).ok();
     let can_serve = setup.is_none_or(|setup| running.rollout.would_serve(node, setup));
-    (!can_serve || running.rollout.explains(node)).then(|| {
+    let exit_status = running.cluster.status(node).exit_status();
+    let refusal = exit_status
+        .and_then(|_| exit_reason::of_failure(running.operator.as_deref(), &spec, exit_status))
+        .filter(|reason| !reason.halted && !reason.crashed)
+        .and_then(|reason| reason.name);
+    let is_allowed_refusal = setup
+        .zip(refusal)
+        .is_some_and(|(setup, error)| running.rollout.allows_refusal(node, setup, error));
+    (!can_serve || is_allowed_refusal || running.rollout.explains(node)).then(|| {
         "it is expected to halt or refuse to start at this stage of the encryption rollout"
             .to_owned()
     })

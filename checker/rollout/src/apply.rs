@@ -285,7 +285,10 @@ pub(crate) fn force(world: &mut World, nodes: &Nodes, call: Call) {
 }
 
 /// Applies a membership change that the store accepted but should have rejected.
-pub(crate) fn force_member(world: &mut World, change: MemberChange, node: u16) {
+pub(crate) fn force_member(world: &mut World, change: MemberChange, node: u16, collides: bool) {
+    if collides && !world.colliding.contains(&node) {
+        world.colliding.push(node);
+    }
     let role = match change {
         MemberChange::Remove => None,
         MemberChange::AddLearner => Some(Role::Learner),

@@ -171,8 +171,9 @@ fn files(found: &mut StartRefusals, world: &World, node: u16, setup: &Setup) {
     if !alone {
         return;
     }
-    let collides = world.colliding.contains(&node) && world.members.contains_key(&node);
-    if collides && world.bootstrapped() {
+    // The guard compares all pairs of members, so it also stops the nodes whose own IDs are unique.
+    let is_member = |node| world.members.contains_key(node);
+    if world.colliding.iter().any(is_member) && world.bootstrapped() {
         found.may(COLLISION, "two members have the same 16-bit node ID");
     }
 }

@@ -144,10 +144,17 @@ impl Model {
                 world
             }));
         }
-        if let (Step::Member { change, node, .. }, Outcome::Accepted) = (step, &seen.outcome) {
+        if seen.outcome == Outcome::Accepted
+            && let Step::Member {
+                change,
+                node,
+                collides,
+                ..
+            } = step
+        {
             worlds.extend(self.worlds.iter().map(|world| {
                 let mut world = world.clone();
-                apply::force_member(&mut world, *change, *node);
+                apply::force_member(&mut world, *change, *node, *collides);
                 world
             }));
         }

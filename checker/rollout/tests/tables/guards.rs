@@ -1,7 +1,7 @@
 //! Tests of the startup guards, each of which must trigger if and only if its condition holds.
 
 use keyquake_rollout::{
-    Call, KekFile, MemberChange, Outcome, Release, Setup, SidecarPath, Step, Tamper,
+    Call, KekFile, MemberChange, Observation, Outcome, Release, Setup, SidecarPath, Step, Tamper,
 };
 
 use crate::kit::{ALL, Run, call, member, refused, start, tampered, unflagged, with_kek};
@@ -211,9 +211,18 @@ fn members_that_share_sixteen_bits() {
         step
     };
     // Once keys exist, a node with the same 16-bit ID can't join.
-    let run = Run::with_keys(ALL);
+    let mut run = Run::with_keys(ALL);
     let step = colliding(MemberChange::AddLearner, true);
     run.assert_refused(&step, "ROL-MEMBER", "node-id-collision");
+    // If a leader admits it anyway, any member may refuse to start.
+    let refusal = refused("ErrNodeIDCollision");
+    assert!(!run.expect(&start(1, ALL)).allows(&refusal));
+    let admitted = Observation {
+        outcome: Outcome::Accepted,
+        members: [].into(),
+    };
+    run.0.observe(&step, &admitted);
+    assert!(run.expect(&start(1, ALL)).allows(&refusal));
     // With storage encryption enabled, a node whose ID collides and that is also not encryption-capable may be rejected
     // for either reason.
     let run = Run::in_phase(1);

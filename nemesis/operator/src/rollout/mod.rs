@@ -304,6 +304,12 @@ impl Rollout {
         })
     }
 
+    /// Checks whether the rules allow such a start to be refused with this error.
+    pub fn allows_refusal(&self, node: u16, setup: Setup, error: String) -> bool {
+        self.start_rule(node, setup)
+            .is_some_and(|rule| rule.allows(&Outcome::Refused(Some(error))))
+    }
+
     fn start_rule(&self, node: u16, setup: Setup) -> Option<StepRule> {
         let step = Step::Start {
             node,
