@@ -7,7 +7,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// A plan whose seeded bug makes followers drop writes, regardless of timing.
+/// A plan whose seeded bug makes followers skip every 50th command. The load must be high enough that one is an append.
 const PLAN: &str = r#"
 format = 1
 seed = 1
@@ -22,7 +22,7 @@ bugs = ["drops-writes-from-6d"]
 
 [[workloads]]
 name = "append"
-rate = 40.0
+rate = 160.0
 "#;
 
 /// Commands for the debug shell. They briefly resume all nodes but one, so that messages to that node queue up.
