@@ -342,10 +342,14 @@ impl Slowdown {
             && other.since_ns <= self.until_ns
     }
 
+    /// Returns whether the slow period includes any of these times.
+    pub fn overlaps(&self, times: &Times) -> bool {
+        times.overlap_ns(self.since_ns..self.until_ns + WINDOW_NS) > 0
+    }
+
     /// Returns whether requests may only have queued up: the store was `saturated`, but kept most of its throughput.
     pub fn may_be_queueing(&self, saturated: &Times) -> bool {
-        saturated.overlap_ns(self.since_ns..self.until_ns + WINDOW_NS) > 0
-            && self.after.per_second * 2 >= self.before.per_second
+        self.overlaps(saturated) && self.after.per_second * 2 >= self.before.per_second
     }
 
     /// Returns the reason for an inconclusive verdict, for a slowdown that may not be the store's fault.

@@ -23,6 +23,7 @@ pub(super) struct Slowdowns {
     /// The times at which faults and steps ended.
     changes: Vec<u64>,
     busy: Times,
+    starved: Times,
     /// The times at which a rising load exceeded the capacity of the store.
     saturated: Times,
 }
@@ -50,6 +51,7 @@ impl Slowdowns {
             with_steps: tracker(settled(&with_steps)),
             changes: fault_free.iter().map(|time| time.start).collect(),
             busy,
+            starved: required.starved.clone(),
             saturated: if expectations.has_rising_load {
                 reduced_load
             } else {
@@ -76,6 +78,13 @@ impl Slowdowns {
         }
         let mut confirmed = self.on_idle_host.slowdowns(&self.changes, leaders);
         confirmed.retain(|one| one.is_certain);
+        if confirmed.is_empty() {
+            // A host that was busy only in the faster period makes the slowdown look smaller than it is.
+            confirmed = all;
+            confirmed.retain(|one| {
+                one.is_certain && !one.overlaps(&self.busy) && !one.overlaps(&self.starved)
+            });
+        }
         let doubt = confirmed
             .is_empty()
             .then(|| too_busy("The store became slower during the run", &self.busy));

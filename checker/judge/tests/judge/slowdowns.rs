@@ -56,6 +56,26 @@ fn detects_a_slowdown() {
 }
 
 #[test]
+fn a_busy_host_excuses_a_slowdown_only_in_the_slow_period() {
+    let check = |from_ms: u64, until_ms: u64| {
+        let mut history = History::new();
+        history.ok(write(1, 10));
+        run_clients(&mut history, 5_000, 100, (&ALL, 0));
+        run_clients(&mut history, 4_000, 100_000, (&ALL, 440));
+        let observed = Observations {
+            busy: vec![StarvedTime {
+                from_ns: from_ms * MILLISECOND,
+                until_ns: until_ms * MILLISECOND,
+            }],
+            ..Observations::default()
+        };
+        history.check_observed(&small_expectations(), &observed)
+    };
+    assert_violated(&check(0, 5_000), "AVAIL", &["slower"]);
+    assert_inconclusive(&check(5_000, 10_000), "AVAIL", "overloaded");
+}
+
+#[test]
 fn load_that_backs_off_does_not_hide_a_slowdown() {
     // The latency stays near 150 ms, while the number of busy clients falls from 12 to `clients`.
     let check = |clients: u64, has_backed_off: bool| {
