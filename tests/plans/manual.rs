@@ -178,6 +178,10 @@ fn shortened(command: &str, retries: usize, host: Ipv4Addr) -> String {
         // The reference store supports neither DynamoDB nor streams.
         args.extend(["--protocol", "resp", "--workload", "register,append"]);
     }
+    if generates_plan && command.contains("etcd") && !args.contains(&"--faults") {
+        // Debian's etcd has no pre-vote by default, so a partition sometimes causes a real outage.
+        args.extend(["--faults", "kill"]);
+    }
     if generates_plan && !args.contains(&"--seed") {
         // Fix the seed, because with some seeds the shortened run has no time for all of the requested faults.
         args.extend(["--seed", SEED]);
